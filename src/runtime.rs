@@ -149,7 +149,7 @@ impl SharedRuntime {
     }
 
     /// Waits briefly for the readers of the cache, and leaves the old cache to those that remain.
-    /// Test: `slow_snapshot_holds_up_only_the_snapshots_of_its_namespace`.
+    // Test: `slow_snapshot_holds_up_only_the_snapshots_of_its_namespace`.
     fn detach_readers(&self, runtime: &mut Runtime) {
         let (mutex, ended) = &self.read_ended;
         ended.wait_while_for(

@@ -1,4 +1,5 @@
-//! The webhook for `pods/eviction`. It executes the decisions of [`lws_core::policies::disruption::eviction`].
+//! The webhook for `pods/eviction`. It executes the decisions of
+//! [`lws_core::policies::disruption::eviction`].
 //!
 //! Under a `disruptionPolicy`, a request to evict a worker pod evicts its leader pod instead, so
 //! that a PodDisruptionBudget counts whole groups.
@@ -232,7 +233,8 @@ impl Evictions {
     }
 
     /// Runs `read` on a blocking thread, of which a namespace gets only its share. Returns `None`
-    /// after a panic. Test: `evictions_wait_only_for_the_decisions_of_their_own_namespace`.
+    /// after a panic.
+    // Test: `evictions_wait_only_for_the_decisions_of_their_own_namespace`.
     async fn read_cache<T: Send + 'static>(
         &self,
         namespace: &str,
@@ -324,8 +326,8 @@ impl Evictions {
                 (Ok(()), _) if options.dry_run.is_some() => EvictionDecision::Allow,
                 (Ok(()), EvictionDecision::Wait) => return Ok(Outcome::Forwarded(leader.name)),
                 (Ok(()), then) => then,
-                // The request for another pod may be evicting the leader. By the client's retry, the worker
-                // could be terminating with its own grace period.
+                // The request for another pod may be evicting the leader. By the client's retry,
+                // the worker could be terminating with its own grace period.
                 (Err(refusal), EvictionDecision::DeleteWorker(_)) => {
                     self.await_leader_eviction(&request).await.ok_or(refusal)?
                 }

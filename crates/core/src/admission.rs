@@ -1,11 +1,11 @@
 //! The decisions of the admission webhooks: defaulting, validation and pod mutation.
 //!
-//! There is one module for each thing that is admitted: a [`set`], a [`pod`], and an edit of a set's
-//! [`workload`]. Evictions are in [`disruption`](crate::policies::disruption).
+//! There is one module for each thing that is admitted: a [`set`], a [`pod`], and an edit of a
+//! set's [`workload`]. Evictions are in [`disruption`](crate::policies::disruption).
 //!
-//! Except for those that enforce a `disruptionPolicy` or a `capacityPolicy`, a decision
-//! depends only on the request and on the [optional features](crate::model::Capabilities) of
-//! the installation. Objects arrive as untrusted JSON. Validation decodes them; mutation edits the
+//! Except for those that enforce a `disruptionPolicy` or a `capacityPolicy`, a decision depends
+//! only on the request and on the [optional features](crate::model::Capabilities) of the
+//! installation. Objects arrive as untrusted JSON. Validation decodes them; mutation edits the
 //! JSON, so that fields of a newer API version are preserved.
 
 #[cfg(test)]

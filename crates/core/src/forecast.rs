@@ -1,12 +1,12 @@
 //! Predicts what a drain, a rollout, a crash or a lost node would cost a set whose groups serve.
 //!
 //! `set` reduces both kinds of set to a list of units. `needs` says what a group of each unit asks
-//! of nodes, and `capacity` estimates whether the nodes and the `quota` have that to spare. `outcome`
-//! derives the predictions from the limits, the policies and that room, `requests` looks at the
-//! hooks, and `remedy` chooses the advice, most of which goes into one `annotation`.
+//! of nodes, and `capacity` estimates whether the nodes and the `quota` have that to spare.
+//! `outcome` derives the predictions from the limits, the policies and that room, `requests` looks
+//! at the hooks, and `remedy` chooses the advice, most of which goes into one `annotation`.
 //!
-//! `max_unavailable` has the remedy for a rollout that is already waiting for capacity.
-//! [`restart`] decides whether a manifest starts a rollout.
+//! `max_unavailable` has the remedy for a rollout that is already waiting for capacity. [`restart`]
+//! decides whether a manifest starts a rollout.
 
 mod annotation;
 mod capacity;

@@ -11,7 +11,8 @@
 //! 3. [`cache`], `revision`, [`resources`], in this order: observed state, template hashes, desired
 //!    objects
 //! 4. [`status`]: conditions, rollout progress, revision history and template checks
-//! 5. [`capacity`], [`faulty_nodes`]: which groups lack nodes or quota, and which nodes new pods avoid
+//! 5. [`capacity`], [`faulty_nodes`]: which groups lack nodes or quota, and which nodes new pods
+//!    avoid
 //! 6. [`disruption`], [`gang_scheduling`]: node drains, and the objects for a gang scheduler
 //! 7. [`admission`]: defaulting, validation and pod mutation
 //! 8. [`controllers`]: from a snapshot to a plan and a status. They do not use `admission`

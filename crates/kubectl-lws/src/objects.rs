@@ -17,8 +17,8 @@ use serde::de::DeserializeOwned;
 
 use crate::output::{self, SHORT_KEY_LEN};
 
-/// Lists objects, and warns about each that has undecodable fields. A kind that is not installed, as
-/// under an older upstream, has no objects.
+/// Lists objects, and warns about each that has undecodable fields. A kind that is not installed,
+/// as under an older upstream, has no objects.
 pub async fn list<K>(api: &Api<Lenient<K>>, params: &ListParams) -> kube::Result<Vec<K>>
 where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,

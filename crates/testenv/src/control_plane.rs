@@ -189,8 +189,9 @@ fn controller_manager(layout: &Layout, ports: &Ports) -> Vec<String> {
         flag("kube-api-burst", REQUEST_BURST),
         flag("concurrent-statefulset-syncs", 20),
         flag("concurrent-gc-syncs", 20),
-        // A creation that fails with AlreadyExists stays charged to the quota until it is recounted,
-        // by default after 5 minutes. The StatefulSet controller sends those if its cache lags.
+        // A creation that fails with AlreadyExists stays charged to the quota until it is
+        // recounted, by default after 5 minutes. The StatefulSet controller sends those if its
+        // cache lags.
         flag("resource-quota-sync-period", "30s"),
         flag("horizontal-pod-autoscaler-sync-period", "1s"),
         flag("horizontal-pod-autoscaler-cpu-initialization-period", "1s"),

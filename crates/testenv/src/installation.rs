@@ -248,7 +248,7 @@ fn field<'a>(object: &'a Value, pointer: &str) -> &'a str {
 /// lists the objects that this crate did not install, as one `Kind/name` per line.
 ///
 /// `helm uninstall` leaves the namespace. It is used as it is, and so never labeled or deleted.
-/// Test: `existing_namespace_is_used_but_not_taken_over`.
+// Test: `existing_namespace_is_used_but_not_taken_over`.
 fn objects_to_install(existing: &str, objects: Vec<Value>) -> Result<Vec<Value>> {
     let mut missing = Vec::new();
     for object in objects {

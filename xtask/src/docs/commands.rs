@@ -1,7 +1,7 @@
 //! Checks the syntax of shell blocks and the `cargo xtask` arguments in the documentation.
 //!
-//! The plugin's tests check `kubectl lws` commands, and `e2e/tests/cluster/smoke/getting_started.rs`
-//! runs the tutorial.
+//! The plugin's tests check `kubectl lws` commands, and
+//! `e2e/tests/cluster/smoke/getting_started.rs` runs the tutorial.
 
 use std::fs;
 use std::path::Path;

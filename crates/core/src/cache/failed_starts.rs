@@ -75,7 +75,7 @@ impl Cache {
 
     /// Enqueues the log of a pod that has become ready, because its group may now clear its nodes.
     /// The status of a Hash set can show that before the pods in the cache do.
-    /// Test: `pod_that_becomes_ready_enqueues_a_log_with_failures`.
+    // Test: `pod_that_becomes_ready_enqueues_a_log_with_failures`.
     pub(super) fn trigger_for_good_start(&self, delta: &Delta<Pod>, triggers: &mut Triggers) {
         if let Some(pod) = &delta.new
             && pod.ready
@@ -167,8 +167,9 @@ impl Cache {
         triggers.add_capacity(lws.key());
     }
 
-    /// Returns the failure and its key. Kueue marks every pod of a group, which is only one failure.
-    /// Test: `timeout_of_kueue_is_one_missed_deadline_of_the_whole_group`.
+    /// Returns the failure and its key. Kueue marks every pod of a group, which is only one
+    /// failure.
+    // Test: `timeout_of_kueue_is_one_missed_deadline_of_the_whole_group`.
     fn failed_start(&self, lws: &Lws, pod: &Pod) -> Option<(String, NodeFailure)> {
         if pod.is_rejected {
             // After a reboot, a healthy kubelet rejects its old GPU pods until the device plugin

@@ -13,8 +13,8 @@ impl Cache {
     /// Returns the time from which a terminating pod is stuck, which may be in the future.
     ///
     /// A pod is stuck once it is [overdue](Pod::overdue_at), whatever the reason. It is stuck at
-    /// once if its node is lost, or if it [lingers](Pod::is_held_by_finalizer). The pods of an exhausted
-    /// group are kept on purpose, and are never stuck.
+    /// once if its node is lost, or if it [lingers](Pod::is_held_by_finalizer). The pods of an
+    /// exhausted group are kept on purpose, and are never stuck.
     pub fn stuck_at(&self, pod: &Pod) -> Option<Timestamp> {
         let own = self.stuck_by_itself_at(pod)?;
         if !pod.awaits_only_dependents() || self.lost_node_of(pod).is_some() {

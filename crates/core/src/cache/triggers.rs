@@ -102,7 +102,8 @@ impl Triggers {
 }
 
 /// Returns whether the spec and the annotations are the same, apart from the replicas, which an
-/// autoscaler can change often. Test: `any_edit_but_scaling_triggers_the_running_groups`.
+/// autoscaler can change often.
+// Test: `any_edit_but_scaling_triggers_the_running_groups`.
 fn has_same_group_settings(old: &Lws, new: &Lws) -> bool {
     if old.unsupported != new.unsupported || old.meta.annotations != new.meta.annotations {
         return false;

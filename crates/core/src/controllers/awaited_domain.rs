@@ -35,9 +35,9 @@ enum DomainState {
 
 impl AwaitedDomain {
     /// Returns the domain that each of the `leaders` of `lws` waits for, by the leader's UID.
-    /// Without the feature gate no leader waits, unless the manager still maintains domains. Tests:
-    /// `leader_waits_without_the_feature_gate_while_domains_are_maintained`,
-    /// `leader_without_gpus_waits_for_the_domain_of_its_slice`.
+    /// Without the feature gate no leader waits, unless the manager still maintains domains.
+    // Tests:
+    // `leader_waits_without_the_feature_gate_while_domains_are_maintained`, `leader_without_gpus_waits_for_the_domain_of_its_slice`.
     pub(crate) fn of_leaders(
         lws: &Lws,
         leaders: &[Arc<Pod>],
@@ -101,8 +101,8 @@ impl fmt::Display for AwaitedDomain {
     }
 }
 
-/// Returns why the pods of a set cannot join a domain, or `None` if they can. Tests:
-/// `leader_waits_for_a_live_domain_of_its_own_set`, `leader_reports_an_api_that_was_removed`.
+/// Returns why the pods of a set cannot join a domain, or `None` if they can.
+// Tests: `leader_waits_for_a_live_domain_of_its_own_set`, `leader_reports_an_api_that_was_removed`.
 fn unusable(key: &ObjectKey, (set, uid): (&str, &Uid), cache: &Cache) -> Option<DomainState> {
     if !cache.has_listed_compute_domains() {
         return Some(DomainState::Unknown);

@@ -1,7 +1,8 @@
 //! The capacity controller, which applies `capacityPolicy`. See `docs/design/capacity.md`.
 //!
 //! Its key is a namespace, because the partial groups of all sets in a namespace compete for the
-//! same nodes. It writes only status fields, on which the other controllers and the pod webhook act.
+//! same nodes. It writes only status fields, on which the other controllers and the pod webhook
+//! act.
 //!
 //! # Reading order
 //!

@@ -33,14 +33,14 @@ impl RetentionPolicy {
 }
 
 /// Returns whether the LWS or one of its StatefulSets controls the claim.
-/// Test: `claim_without_an_owner_is_not_deleted_with_the_lws`.
+// Test: `claim_without_an_owner_is_not_deleted_with_the_lws`.
 pub(super) fn is_deleted_with(lws: &Lws, claim: &VolumeClaim) -> bool {
     claim.meta.controller_ref.is_some() && group_of(lws, &lws.meta.uid, claim).is_some()
 }
 
 /// Returns the group index of a claim that the LWS manages. `policy_owner` is the UID of the LWS or
 /// DisaggregatedSet that the policy refers to.
-/// Test: `adopts_and_deletes_only_claims_that_this_lws_used`.
+// Test: `adopts_and_deletes_only_claims_that_this_lws_used`.
 pub(super) fn group_of(lws: &Lws, policy_owner: &Uid, claim: &VolumeClaim) -> Option<u32> {
     let (template, group) = claim.origin()?;
     let is_owned = match &claim.meta.controller_ref {

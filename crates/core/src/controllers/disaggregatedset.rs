@@ -25,7 +25,8 @@
 //! 7. `planner/window.rs`: the proportion between the roles.
 //! 8. `planner/rename.rs`: the pairing of removed roles with added ones.
 //!
-//! `slice/concurrency.rs` decides whose rollout is stopped, and `planner/stopped.rs` scales such a slice.
+//! `slice/concurrency.rs` decides whose rollout is stopped, and `planner/stopped.rs` scales such a
+//! slice.
 //!
 //! `sub_roles/` and `scale_delay.rs` matter only for roles that have sub-roles.
 

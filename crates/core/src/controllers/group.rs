@@ -19,8 +19,8 @@
 //!
 //! `rules` selects the action of `failurePolicy` for a failure, and `exhausted` handles a group
 //! that may not be recreated. `sync` updates a group that keeps its pods, including its `children`
-//! and its `readiness_gate`. `held_by_finalizer` finishes a deletion that a finalizer of another program
-//! stalls. `snapshot`, `context`, `failure` and `steps` hold what these modules share. See
+//! and its `readiness_gate`. `held_by_finalizer` finishes a deletion that a finalizer of another
+//! program stalls. `snapshot`, `context`, `failure` and `steps` hold what these modules share. See
 //! `docs/design/failure-handling.md`.
 
 mod blame;

@@ -102,8 +102,8 @@ pub(super) fn replica_set_key(leader: &Pod) -> (&str, &str) {
 
 /// Returns whether an exhausted leader no longer fits into `replicas` slots of its ReplicaSet.
 ///
-/// Admitted leaders get their slots first, then exhausted ones from oldest to newest. Test:
-/// `scale_down_removes_the_newest_exhausted_leaders`.
+/// Admitted leaders get their slots first, then exhausted ones from oldest to newest.
+// Test: `scale_down_removes_the_newest_exhausted_leaders`.
 pub(super) fn is_surplus(leaders: &[Arc<Pod>], exhausted_leader: &Pod, replicas: usize) -> bool {
     let siblings = || {
         leaders
@@ -122,7 +122,8 @@ pub(super) fn is_surplus(leaders: &[Arc<Pod>], exhausted_leader: &Pod, replicas:
 }
 
 /// Returns whether a newer ReplicaSet of the same revision supersedes an exhausted leader, as a new
-/// revision would. Test: `exhausted_group_is_finalized_after_a_restart_of_the_deployment`.
+/// revision would.
+// Test: `exhausted_group_is_finalized_after_a_restart_of_the_deployment`.
 pub(super) fn is_replaced(leaders: &[Arc<Pod>], exhausted_leader: &Pod) -> bool {
     let replaces = |leader: &Arc<Pod>| {
         let (revision, template) = replica_set_key(leader);

@@ -124,12 +124,12 @@ pub fn pending_groups(lws: &Lws, shortages: &Shortages, cache: &Cache) -> Vec<Pe
         .collect()
 }
 
-/// Returns the groups of `lws` that [give way](NonServingGroup) by a yield, each with the name of
-/// a leader or set that waits for its room. That is in the same set or DisaggregatedSet.
+/// Returns the groups of `lws` that [give way](NonServingGroup) by a yield, each with the name of a
+/// leader or set that waits for its room. That is in the same set or DisaggregatedSet.
 ///
 /// A group yields only to a revision that has worked, or to a later one in a stalled rollout. So
-/// two revisions that have never worked do not take the room from each other in turn. Test:
-/// `revision_that_cannot_serve_yields_at_once_only_to_one_that_has_worked`.
+/// two revisions that have never worked do not take the room from each other in turn.
+// Test: `revision_that_cannot_serve_yields_at_once_only_to_one_that_has_worked`.
 pub fn reclaimable(lws: &Lws, cache: &Cache) -> Vec<(Members, Arc<str>)> {
     if !cache
         .peers_of(lws)

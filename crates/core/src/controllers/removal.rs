@@ -46,8 +46,8 @@ pub(super) enum Removal<'a> {
     SplitGang,
     /// The group is partial, and `status.reclaims` tells it to give up its room.
     Reclaim(UnscheduledPart<'a>, ReclaimPurpose<'a>),
-    /// The group [cannot serve](crate::policies::capacity::cannot_serve), and `status.reclaims` tells it to give up
-    /// its nodes.
+    /// The group [cannot serve](crate::policies::capacity::cannot_serve), and `status.reclaims`
+    /// tells it to give up its nodes.
     ReclaimNonServing {
         /// A member that is not ready, or the leader if another role keeps the group from serving.
         unready: &'a Pod,
@@ -129,7 +129,7 @@ enum Deletion {
     /// No grace period, and background propagation. After a foreground deletion, a pod waits for
     /// its ResourceClaims, which stay until that pod has exited or is gone. The replacement of an
     /// Ordinal leader still waits for the old workers, behind its gate.
-    /// Test: `force_deletion_does_not_wait_for_the_dependents_of_the_pod`.
+    // Test: `force_deletion_does_not_wait_for_the_dependents_of_the_pod`.
     Force,
     /// An eviction, which the API server counts against the PodDisruptionBudget.
     Eviction,
@@ -142,8 +142,8 @@ enum Record {
 }
 
 impl Removal<'_> {
-    /// Returns how this removal is carried out. Test:
-    /// `each_removal_checks_its_guards_before_it_deletes`.
+    /// Returns how this removal is carried out.
+    // Test: `each_removal_checks_its_guards_before_it_deletes`.
     fn rule(&self) -> Rule<'_> {
         match self {
             // No guard is needed, because the pod has failed even if the cache is stale.
@@ -461,8 +461,8 @@ pub(super) fn verify_node(name: &str, state: NodeState) -> Step {
 }
 
 /// Checks that the cached `failurePolicy` is current, before a write that it alone justifies. If it
-/// is not, the watch event of the new policy triggers the next reconcile. Tests:
-/// `action_of_an_outdated_rule_is_not_recorded`, `outdated_policy_force_deletes_no_pod`.
+/// is not, the watch event of the new policy triggers the next reconcile.
+// Tests: `action_of_an_outdated_rule_is_not_recorded`, `outdated_policy_force_deletes_no_pod`.
 pub(super) fn verify_failure_policy(lws: &Lws) -> Step {
     let requirement = Requirement::FailurePolicy {
         generation: lws.meta.generation,
@@ -473,8 +473,8 @@ pub(super) fn verify_failure_policy(lws: &Lws) -> Step {
 }
 
 /// Builds the check that several nodes may mount a PersistentVolumeClaim. It is read from the API
-/// server, because only claims from `volumeClaimTemplates` are cached. Test:
-/// `force_deletion_follows_checks_of_all_claims_and_the_node`.
+/// server, because only claims from `volumeClaimTemplates` are cached.
+// Test: `force_deletion_follows_checks_of_all_claims_and_the_node`.
 fn verify_claim(lws: &Lws, pod: &Pod, claim: &str) -> Step {
     let target = Target::new(Kind::PersistentVolumeClaim, pod.key().sibling(claim));
     let intent = Intent::verify(target, Requirement::SharedClaim);

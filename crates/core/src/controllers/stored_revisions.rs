@@ -62,7 +62,7 @@ pub(super) fn by_key<'a>(
 ///
 /// A StatefulSet deleted with `--cascade=orphan` leaves its own revisions behind, with the same
 /// labels. They are recognized by their missing `leaderWorkerTemplate`.
-/// Test: `orphaned_stateful_set_revisions_are_ignored`.
+// Test: `orphaned_stateful_set_revisions_are_ignored`.
 pub(super) fn eligible<'a>(
     revisions: impl IntoIterator<Item = &'a Arc<Revision>>,
     lws_uid: &Uid,
@@ -116,7 +116,7 @@ pub(super) fn restore(lws: &Lws, revision: &Revision) -> Result<LeaderWorkerSetS
 /// Revisions written by upstream v1.0.0 do not record it. The policy is then read from `leader`,
 /// the annotations of a leader or leader template of that revision, so that a migration restarts
 /// nothing. Without those annotations, the live placement is assumed.
-/// Test: `revision_without_recorded_placement_is_compared_by_its_leaders`.
+// Test: `revision_without_recorded_placement_is_compared_by_its_leaders`.
 pub(super) fn placement_of(
     lws: &Lws,
     revision: &Revision,

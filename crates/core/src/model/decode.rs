@@ -26,8 +26,8 @@ use serde_path_to_error::Segment;
 
 use crate::model::unsupported::Unsupported;
 
-/// The limit on the [estimated](lws_api::json_size::JsonSize) memory of a stored object. It is above
-/// that of admission, so it leaves an admitted set and its children intact.
+/// The limit on the [estimated](lws_api::json_size::JsonSize) memory of a stored object. It is
+/// above that of admission, so it leaves an admitted set and its children intact.
 const MAX_OBJECT_BYTES: usize = 16 << 20;
 /// The depth at which an object is truncated if serde_json rejects it. Real objects need about 20
 /// levels.

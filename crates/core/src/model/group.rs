@@ -354,7 +354,8 @@ impl<'a> GroupView<'a> {
 
     /// Returns whether `pod` is named after the leader pod, although the group's workers are not.
     /// Upstream v0.10 adds such workers to a Hash group. They are not members, so neither they nor
-    /// their deletion fail the group. Test: `duplicate_workers_do_not_affect_the_group`.
+    /// their deletion fail the group.
+    // Test: `duplicate_workers_do_not_affect_the_group`.
     pub(crate) fn is_duplicate(self, pod: &Pod) -> bool {
         let leader = &*self.leader.key().name;
         let hostname = self.leader.hostname_or_name();

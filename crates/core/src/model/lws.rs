@@ -163,7 +163,7 @@ impl From<LeaderWorkerSet> for Lws {
 
 /// Puts a child that [predates slices](Lws::predates_slices) into slice 0, as upstream v0.10 does.
 /// Its pod templates stay as they are, because a new label would restart the pods.
-/// Test: `children_without_slices_are_adopted_as_slice_0`.
+// Test: `children_without_slices_are_adopted_as_slice_0`.
 fn default_slice(metadata: &mut ObjectMeta) {
     if let (Some(name), Some(labels)) = (&metadata.name, &mut metadata.labels)
         && is_named_without_slice(name, |key| labels.get(key).map(String::as_str))

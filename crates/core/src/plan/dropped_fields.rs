@@ -29,7 +29,8 @@ impl ExpectedTemplate {
     }
 }
 
-/// Returns `workload` with a generated name. The dry run of a taken name has no object as its answer.
+/// Returns `workload` with a generated name. The dry run of a taken name has no object as its
+/// answer.
 pub fn with_free_name(workload: &Value) -> Value {
     let mut workload = workload.clone();
     let metadata = json!({"name": null, "generateName": "dry-run-"});
@@ -39,7 +40,8 @@ pub fn with_free_name(workload: &Value) -> Value {
 
 fn find(path: &str, sent: &Value, answer: &Value, dropped: &mut Vec<String>) {
     match (sent, answer) {
-        // Kubernetes also removes the object around a dropped field, as with `lifecycle.stopSignal`.
+        // Kubernetes also removes the object around a dropped field, as with
+        // `lifecycle.stopSignal`.
         (Value::Object(fields), _) if !fields.is_empty() => {
             for (name, field) in fields {
                 let found = answer.get(name).unwrap_or(&Value::Null);

@@ -42,7 +42,8 @@ pub(crate) fn remove_gate(leader: &Pod, topology: Option<&str>, avoided: &[Strin
 ///
 /// The template or the terms against suspects may favor the very `domains` that were too small, and
 /// the group would return there forever. So every term excludes them, which gives them the score 0
-/// whatever the weights. Test: `domain_that_was_too_small_meets_no_preference_of_the_replacement`.
+/// whatever the weights.
+// Test: `domain_that_was_too_small_meets_no_preference_of_the_replacement`.
 fn avoiding(leader: &Pod, key: &str, domains: &[String]) -> Option<Value> {
     if domains.is_empty() {
         return None;

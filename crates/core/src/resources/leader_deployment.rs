@@ -80,14 +80,15 @@ pub fn leader_deployment(leaders: &LeaderTemplate<'_>, parameters: DeploymentPar
 /// Returns whether Kubernetes acts on this annotation of a Deployment. The Deployment does not
 /// inherit those, because the user has addressed them to the set. Kubernetes 1.38, for example,
 /// rejects a Deployment that has `group-template-name` without `workload-name`.
-/// Test: `delegation_annotations_do_not_reach_a_deployment`.
+// Test: `delegation_annotations_do_not_reach_a_deployment`.
 fn is_read_by_kubernetes(key: &str) -> bool {
     key.starts_with(DEPLOYMENT_PREFIX) || DELEGATION.contains(&key)
 }
 
-/// Adds the [`DELEGATION`] annotations of the `stored` Deployment to `desired`. Upstream and earlier
-/// releases copied them from the set, and Kubernetes 1.38 rejects an apply that removes them.
-/// Test: `deployment_keeps_only_the_delegation_annotations_that_it_has`.
+/// Adds the [`DELEGATION`] annotations of the `stored` Deployment to `desired`. Upstream and
+/// earlier releases copied them from the set, and Kubernetes 1.38 rejects an apply that removes
+/// them.
+// Test: `deployment_keeps_only_the_delegation_annotations_that_it_has`.
 pub(crate) fn keep_delegation(stored: &Meta, desired: &mut Value) {
     for key in DELEGATION {
         if let Some(value) = stored.annotations.get(key) {

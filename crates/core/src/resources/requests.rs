@@ -19,7 +19,8 @@ pub(crate) const CLAIMED_DEVICES: &str = "resourceClaims";
 /// [`CLAIMED_DEVICES`] if it has claims from templates.
 ///
 /// lws does not read those templates, and charts give each release its own. So all of them count as
-/// one resource, whatever their names. Test: `claim_templates_of_any_name_are_one_resource`.
+/// one resource, whatever their names.
+// Test: `claim_templates_of_any_name_are_one_resource`.
 pub(crate) fn devices(template: &PodTemplate) -> BTreeMap<String, u64> {
     let requests = Requests::for_pod(template);
     let extended = requests.extended().take(MAX_DEVICE_KINDS);

@@ -206,7 +206,8 @@ fn stored_eviction_surge(snapshot: &LwsSnapshot) -> i64 {
     workload.map_or(0, state::surge_eviction_replicas).into()
 }
 
-/// Checks that spares are added only as [allowed](allowed_eviction_surge). They may outlast their marks.
+/// Checks that spares are added only as [allowed](allowed_eviction_surge). They may outlast their
+/// marks.
 fn check_eviction_surge(snapshot: &LwsSnapshot, body: &Value) -> Result<(), Violation> {
     let (planned, allowed) = (
         eviction_surge(body),

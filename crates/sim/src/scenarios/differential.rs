@@ -80,7 +80,8 @@ fn compared_with_trade_offs(experiment: Experiment) -> Case {
 }
 
 /// Checks only the [serving time of whole revisions](Outcome::missing_in_model) against the
-/// control, with the same margins and trade-offs. `own` is the outcome of `experiment` with this `seed`.
+/// control, with the same margins and trade-offs. `own` is the outcome of `experiment` with this
+/// `seed`.
 pub(super) fn check_model_seconds(
     experiment: &Experiment,
     own: Outcome,
@@ -100,8 +101,8 @@ pub(super) fn check_model_seconds(
     }
 }
 
-/// Returns the first trade-off whose circumstance `experiment` has, whose limits cover all `losses`, and
-/// whose variants pass. The inner error says why the trade-offs do not apply.
+/// Returns the first trade-off whose circumstance `experiment` has, whose limits cover all
+/// `losses`, and whose variants pass. The inner error says why the trade-offs do not apply.
 ///
 /// The outer error is that of a variant that breaks an invariant or another absolute rule.
 fn find_trade_off(
@@ -179,8 +180,8 @@ struct Regression {
     report: String,
 }
 
-/// Compares `world`, a finished run of `experiment`, with the control. Fails if a run breaks an absolute
-/// rule.
+/// Compares `world`, a finished run of `experiment`, with the control. Fails if a run breaks an
+/// absolute rule.
 fn find_regression(
     experiment: &Experiment,
     world: &World,

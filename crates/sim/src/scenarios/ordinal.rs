@@ -222,7 +222,8 @@ fn random() -> Vec<Scenario> {
         }),
         Scenario::random("random_rollout", [80, 2_000], |rng| {
             generators::rollout(generators::lws_spec(false, rng), 2, rng).check(|world| {
-                // With a stale cache, a manager can end `OnDelete` before the deleted group is back.
+                // With a stale cache, a manager can end `OnDelete` before the deleted group is
+                // back.
                 let limit = if world.history.started_stale { 2 } else { 1 };
                 (0..4).try_for_each(|group| at_most("deletions", deletions(world, group), limit))
             })

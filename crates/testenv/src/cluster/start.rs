@@ -103,7 +103,8 @@ impl Cluster {
             }
             if component == Component::ApiServer && has_old_etcd {
                 // The etcd that is downloaded for 1.34 cannot serve streaming lists, which would
-                // delay clients by seconds. Kubernetes 1.38 locks this gate, and exits if it is off.
+                // delay clients by seconds. Kubernetes 1.38 locks this gate, and exits if it is
+                // off.
                 argv.push("--feature-gates=WatchList=false".to_owned());
             }
             argv.extend(options.flags.get(&component).cloned().unwrap_or_default());

@@ -35,8 +35,8 @@ pub struct Traffic {
 
 impl Traffic {
     /// Runs `action` while one client sends a short request every second to the routers of
-    /// [`PrefillDecode`](super::PrefillDecode), and another reads one long response after the other.
-    /// `action` can read the results so far.
+    /// [`PrefillDecode`](super::PrefillDecode), and another reads one long response after the
+    /// other. `action` can read the results so far.
     ///
     /// Fails if `action` does, but not if a request does.
     pub fn during(vllm: &Vllm, action: impl FnOnce(&Mutex<Self>) -> Result<()>) -> Result<Self> {

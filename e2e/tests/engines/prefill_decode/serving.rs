@@ -59,8 +59,8 @@ fn check_serving_during(
 }
 
 fn decode_computes_none_of_the_prompt(vllm: &Vllm, set: &PrefillDecode<'_>) -> Result<()> {
-    // Every 20 seconds, the liveness probe sends each engine a prompt of its own. With three engines
-    // on a slow machine, most measurements include one.
+    // Every 20 seconds, the liveness probe sends each engine a prompt of its own. With three
+    // engines on a slow machine, most measurements include one.
     for _ in 0..20 {
         let (prefill, decode) = (set.prompt_tokens("prefill")?, set.prompt_tokens("decode")?);
         check_answer(vllm)?;

@@ -76,7 +76,7 @@ fn is_undo(set: &Value, old: &Value) -> bool {
 
 /// Returns a template of `set` if all have the same time, or null. A new role or leader template
 /// takes that time, so that the revert of its removal returns to the earlier revision.
-/// Test: `revert_of_a_change_returns_to_the_restarted_revision`.
+// Test: `revert_of_a_change_returns_to_the_restarted_revision`.
 fn common_template(set: &Value) -> &Value {
     let first = templates(set).next().unwrap_or(&Value::Null);
     if templates(set).all(|template| time(template) == time(first)) {
@@ -113,7 +113,7 @@ fn keep_in_templates(
 
 /// Removes a leader template that has nothing but the time. Server-side apply leaves that of a
 /// template that it removes, because another field manager wrote the time.
-/// Test: `leader_template_with_nothing_but_the_time_is_removed`.
+// Test: `leader_template_with_nothing_but_the_time_is_removed`.
 fn remove_leftover_leader(owner: &mut Value) {
     let Some(Value::Object(group)) = owner.pointer_mut("/spec/leaderWorkerTemplate") else {
         return;

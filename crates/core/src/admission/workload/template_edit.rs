@@ -338,8 +338,9 @@ fn is_deployment(workload: &Value) -> bool {
     workload.pointer(STS_STRATEGY).is_none()
 }
 
-/// Returns whether a workload may replace all its pods at once. Kubernetes 1.38 lets a StatefulSet do
-/// so, and a later version may add another way. Test: `only_on_delete_is_safer_than_a_partition`.
+/// Returns whether a workload may replace all its pods at once. Kubernetes 1.38 lets a StatefulSet
+/// do so, and a later version may add another way.
+// Test: `only_on_delete_is_safer_than_a_partition`.
 fn recreates(workload: &Value) -> bool {
     match raw(workload, STS_STRATEGY_TYPE).as_str() {
         Some(kind) => !["RollingUpdate", "OnDelete"].contains(&kind),

@@ -181,7 +181,8 @@ fn remaining(snapshot: &LogSnapshot, now: Timestamp) -> Vec<(&String, NodeFailur
 
 /// Keeps the newest failures, as far as there is room for them. Each node has its own limit, and
 /// revisions that have worked come first, so that neither a node that keeps failing nor a bad image
-/// displaces the rest. Test: `oldest_failures_beyond_the_limits_are_removed`.
+/// displaces the rest.
+// Test: `oldest_failures_beyond_the_limits_are_removed`.
 fn within_limits(mut failures: Vec<(&String, NodeFailure)>) -> BTreeMap<String, NodeFailure> {
     failures.sort_by_key(|(_, it)| Reverse((it.revision.is_empty(), it.time.clone())));
     let (mut kept, mut names) = (BTreeMap::new(), 0);

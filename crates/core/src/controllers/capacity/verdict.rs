@@ -97,7 +97,7 @@ pub(super) fn decide(snapshot: &CapacitySnapshot, now: Timestamp) -> ReclaimVerd
 }
 
 /// Returns the time until which an earlier yield is waited for, or `None` if all have finished.
-/// Test: `short_deadline_ends_the_wait_for_the_scheduler_only_once_it_has_bound_a_pod`.
+// Test: `short_deadline_ends_the_wait_for_the_scheduler_only_once_it_has_bound_a_pod`.
 fn reclaim_awaited_until(snapshot: &CapacitySnapshot, now: Timestamp) -> Option<Timestamp> {
     let sets = &snapshot.pending_sets;
     let last_binding = last_binding(snapshot);
@@ -149,9 +149,9 @@ fn last_binding(snapshot: &CapacitySnapshot) -> Option<Timestamp> {
 ///
 /// With `startupPolicy: LeaderReady`, such a group becomes partial only once its leader is ready.
 /// If the round ended before that, the ungated leaders could take the room of every later yield
-/// too, and no group would ever be completed. Tests:
-/// `leader_that_takes_the_freed_room_yields_in_the_same_round`,
-/// `round_waits_for_a_starting_leader_only_while_that_can_help`.
+/// too, and no group would ever be completed.
+// Tests: `leader_that_takes_the_freed_room_yields_in_the_same_round`,
+// `round_waits_for_a_starting_leader_only_while_that_can_help`.
 fn start_awaited_until(snapshot: &CapacitySnapshot, now: Timestamp) -> Option<Timestamp> {
     let sets = &snapshot.pending_sets;
     if snapshot.last_start? < round_start(sets, now)? || !is_capacity_wanted(sets) {
@@ -252,7 +252,7 @@ impl<'a> Competitor<'a> {
     }
 
     /// A group competes by the nodes that it holds, even if its other pods could not use them.
-    /// Test: `group_yields_a_wanted_node_although_its_workers_select_others`.
+    // Test: `group_yields_a_wanted_node_although_its_workers_select_others`.
     fn share(&self, amounts: [u64; 2], capacity: Contended<'_>) -> Share {
         let (group, shortage) = (self.group, &self.group.shortage);
         let (share, is_lacking) = match capacity {
@@ -275,8 +275,9 @@ impl<'a> Competitor<'a> {
     }
 
     /// No pod of another group can enter an exclusive group's domain, so a yield of another group
-    /// frees nothing that it could use. Tests: `gang_yields_only_for_quota`,
-    /// `exclusive_group_waits_for_its_backoff_and_makes_no_other_group_yield`.
+    /// frees nothing that it could use.
+    // Tests: `gang_yields_only_for_quota`,
+    // `exclusive_group_waits_for_its_backoff_and_makes_no_other_group_yield`.
     fn competes_for_nodes(&self) -> bool {
         let members = self.group.members();
         let is_exclusive = self.group.domain.is_some()
@@ -284,8 +285,8 @@ impl<'a> Competitor<'a> {
         !is_exclusive && !members.is_gang(&self.set.lws)
     }
 
-    /// Returns whether the group is a spare. With Hash identity, any group beyond the desired number
-    /// is one.
+    /// Returns whether the group is a spare. With Hash identity, any group beyond the desired
+    /// number is one.
     fn is_surge_group(&self) -> bool {
         let (lws, members) = (&self.set.lws, self.group.members());
         let is_added = lws.spec.group_identity() == GroupIdentity::Hash
@@ -319,16 +320,16 @@ fn partially_scheduled_groups(sets: &[PendingSet], now: Timestamp) -> Vec<Compet
     competitors
 }
 
-/// Returns false if the set is in backoff or has too many gated replacements. Tests:
-/// `rounds_that_help_nobody_back_off_exponentially`,
-/// `no_group_yields_if_the_status_has_no_room_to_record_it`.
+/// Returns false if the set is in backoff or has too many gated replacements.
+// Tests: `rounds_that_help_nobody_back_off_exponentially`,
+// `no_group_yields_if_the_status_has_no_room_to_record_it`.
 fn can_reclaim(set: &PendingSet, now: Timestamp) -> bool {
     reclaims::backoff_end(&set.lws, now).is_none()
         && set.in_round(now).count() < MAX_RECLAIMED_GROUPS
 }
 
-/// A group that could not be deleted in time is not chosen again in the same round. Test:
-/// `replacement_is_ungated_if_the_yield_is_stuck_or_pointless`.
+/// A group that could not be deleted in time is not chosen again in the same round.
+// Test: `replacement_is_ungated_if_the_yield_is_stuck_or_pointless`.
 fn is_listed(set: &PendingSet, leader: &Pod, now: Timestamp) -> bool {
     set.in_round(now)
         .any(|(reclaimed, _)| reclaims::is_about(reclaimed, &leader.meta))
@@ -353,8 +354,8 @@ fn choose_non_serving_group(sets: &[PendingSet], now: Timestamp) -> Option<Choic
 }
 
 /// Returns whether a group may have a node that no earlier round has offered. The backoff does not
-/// apply then, because it is for nodes that were offered in vain. Test:
-/// `mistyped_surge_gives_up_room_that_appears_later`.
+/// apply then, because it is for nodes that were offered in vain.
+// Test: `mistyped_surge_gives_up_room_that_appears_later`.
 fn may_have_new_capacity(set: &PendingSet, group: &Members) -> bool {
     let Some(status) = reclaims::read(&set.lws).filter(|status| status.groups.is_empty()) else {
         return false;
@@ -413,7 +414,7 @@ fn top_level_owner(lws: &Lws) -> &Uid {
 
 /// Chooses a group that holds part of a quota, while another set gets none of it. That set has no
 /// partial group with which it could compete. A set that has just yielded does not count.
-/// Test: `group_yields_to_another_set_that_gets_no_quota_at_all`.
+// Test: `group_yields_to_another_set_that_gets_no_quota_at_all`.
 fn choose_for_rejected_set<'a>(
     competitors: &[Competitor<'a>],
     sets: &'a [PendingSet],
@@ -437,9 +438,10 @@ fn choose_for_rejected_set<'a>(
 /// Chooses a group that yields even without a known competitor:
 ///
 /// - A group that is tied to a topology domain, because its leader was placed without regard to the
-///   workers. Test: `exclusive_group_yields_alone_and_tries_each_domain_in_sequence`.
+///   workers.
 /// - A spare, because it may have taken the room of any workload that has restarted meanwhile.
-///   Test: `partial_spare_yields_without_a_known_competitor`.
+// Tests:
+// `exclusive_group_yields_alone_and_tries_each_domain_in_sequence`, `partial_spare_yields_without_a_known_competitor`.
 fn choose_alone<'a>(competitors: &[Competitor<'a>]) -> Option<Choice<'a>> {
     let chosen = competitors
         .iter()
@@ -503,7 +505,7 @@ impl<'a> GroupShare<'_, 'a> {
 ///
 /// For example, four groups of 3 pods occupy 2, 2, 1 and 1 nodes. One of the last two yields. If
 /// its node completes the first group, the two that remain occupy 2 and 1, and the last yields too.
-/// Test: `yield_must_be_able_to_complete_another_group`.
+// Test: `yield_must_be_able_to_complete_another_group`.
 fn choose<'a>(shares: &[GroupShare<'_, 'a>]) -> Option<Choice<'a>> {
     let freeable = shares
         .iter()
@@ -529,8 +531,8 @@ fn choose<'a>(shares: &[GroupShare<'_, 'a>]) -> Option<Choice<'a>> {
 /// Returns the candidate with the highest index in the set of `candidate`, or `candidate` with Hash
 /// identity.
 ///
-/// A scale-down removes the highest indexes, so the groups that serve should be the lowest. Test:
-/// `highest_partial_index_yields_if_another_can_be_completed`.
+/// A scale-down removes the highest indexes, so the groups that serve should be the lowest.
+// Test: `highest_partial_index_yields_if_another_can_be_completed`.
 fn highest_index<'s, 'c, 'a>(
     candidate: &'s GroupShare<'c, 'a>,
     candidates: &[&'s GroupShare<'c, 'a>],
@@ -561,7 +563,8 @@ enum Need {
 }
 
 /// Returns the leaders of the groups that yield last, because their DisaggregatedSet can give up
-/// one that it needs less. Test: `role_without_a_placed_group_yields_last`.
+/// one that it needs less.
+// Test: `role_without_a_placed_group_yields_last`.
 fn reclaimed_last<'a>(shares: &[GroupShare<'_, 'a>]) -> BTreeSet<&'a Uid> {
     let mut most_advanced: BTreeMap<&Uid, &GroupShare<'_, 'a>> = BTreeMap::new();
     for group in shares

@@ -66,7 +66,8 @@ impl DsClaims {
 
     /// Returns whether the garbage collector would delete a claim with `child`. This is the case
     /// after an upgrade or an adoption, until the LeaderWorkerSet controller has changed the
-    /// claim's owner. Test: `child_is_not_deleted_while_it_owns_a_claim`.
+    /// claim's owner.
+    // Test: `child_is_not_deleted_while_it_owns_a_claim`.
     pub(super) fn block_deletion(&self, child: &DsChild) -> bool {
         self.owners.contains(child.name())
     }

@@ -75,7 +75,7 @@ fn has_final_counts(rollout: &SliceRollout) -> bool {
 
 /// Returns the position of each role whose `maxUnavailable` keeps a blocked rollout from replacing
 /// groups in place, and the value that would allow it.
-/// Test: `blocked_rollout_goes_on_with_the_max_unavailable_that_it_names`.
+// Test: `blocked_rollout_goes_on_with_the_max_unavailable_that_it_names`.
 pub fn needed_max_unavailable(rollout: &SliceRollout) -> Vec<(usize, u64)> {
     let rollout = Renames::find(rollout).with_new_names(rollout);
     if retire::awaits_recovery(&rollout) {

@@ -28,7 +28,7 @@ struct ScaleDelay {
     /// The replicas that apply during the delay.
     counts: SubRoleCounts,
     /// Later changes do not move this time, or a busy autoscaler could postpone them forever.
-    /// Test: `changes_are_applied_together_two_seconds_after_the_first`.
+    // Test: `changes_are_applied_together_two_seconds_after_the_first`.
     ends_at: Timestamp,
 }
 

@@ -26,7 +26,8 @@ pub struct Scalers {
 impl Scalers {
     /// Sorts the scalers in `found` into usable and obsolete ones. If several have the labels of
     /// one unit, the first is used. The others are not deleted, because an autoscaler may target
-    /// one of them. Test: `second_scaler_of_a_role_is_neither_used_nor_obsolete`.
+    /// one of them.
+    // Test: `second_scaler_of_a_role_is_neither_used_nor_obsolete`.
     pub fn new(ds: &Ds, found: &[Arc<RoleScaler>]) -> Self {
         let mut scalers = Self::default();
         // Labels alone do not permit a deletion, and a terminating scaler needs none.
@@ -56,9 +57,9 @@ impl Scalers {
         self.usable.get(unit).map(|scaler| scaler.replicas)
     }
 
-    /// Like [`Self::replicas`], but also for a unit whose scaler is [obsolete](Self::obsolete),
-    /// so that its replacement can take over the replicas.
-    /// Test: `new_scaler_inherits_from_the_removed_scaler_among_several_renames`.
+    /// Like [`Self::replicas`], but also for a unit whose scaler is [obsolete](Self::obsolete), so
+    /// that its replacement can take over the replicas.
+    // Test: `new_scaler_inherits_from_the_removed_scaler_among_several_renames`.
     pub fn last_replicas(&self, unit: &ScalingUnit) -> Option<i32> {
         let mut obsolete = self.obsolete.iter();
         match obsolete.find(|scaler| scaling_unit(scaler) == *unit) {
@@ -68,7 +69,7 @@ impl Scalers {
     }
 
     /// Returns the scalers whose role or sub-role was removed or is now `Static`.
-    /// Test: `scalers_of_static_or_removed_roles_are_obsolete`.
+    // Test: `scalers_of_static_or_removed_roles_are_obsolete`.
     pub fn obsolete(&self) -> &[Arc<RoleScaler>] {
         &self.obsolete
     }

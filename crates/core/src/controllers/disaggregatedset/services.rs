@@ -60,7 +60,7 @@ impl DsServices {
 
     /// Returns the write that precedes the deletion of `child`, if it has pods. It is optional, so
     /// that an admission policy that denies it cannot block a rollout.
-    /// Test: `set_takes_over_the_service_of_a_child_that_is_deleted_before_its_pods`.
+    // Test: `set_takes_over_the_service_of_a_child_that_is_deleted_before_its_pods`.
     pub(super) fn retain(&self, ds: &Ds, child: &DsChild) -> Option<Step> {
         let service = self.of_children.get(child.name())?;
         let step = transfer(service, Kind::DisaggregatedSet, &ds.meta);
@@ -69,7 +69,7 @@ impl DsServices {
 
     /// Returns the writes that delete the unused Services, and return a retained one to a child
     /// that a rollback or an added slice needs again.
-    /// Test: `child_that_is_needed_again_gets_its_service_back`.
+    // Test: `child_that_is_needed_again_gets_its_service_back`.
     pub(super) fn release(&self, target_children: &[&DsChild]) -> Vec<Step> {
         let mut steps = Vec::new();
         for service in &self.unused {

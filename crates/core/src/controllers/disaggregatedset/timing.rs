@@ -24,7 +24,7 @@ use crate::status::progress::{ObservedRollout, exceeded, time_left};
 ///
 /// Old groups count as soon as they are ready. Otherwise a revision that has just started would be
 /// retired all at once, or one that crashes repeatedly would block its own replacement.
-/// Test: `only_ready_groups_of_the_target_wait_for_min_ready_seconds`.
+// Test: `only_ready_groups_of_the_target_wait_for_min_ready_seconds`.
 pub(super) fn awaits_min_ready(
     snapshot: &DsSnapshot,
     child: &DsChild,

@@ -22,15 +22,15 @@ use super::targets::{self, DesiredRole, RoleTarget, ScalingUnit};
 /// The action to take on a DisaggregatedSet in this reconcile.
 pub(super) enum DsVerdict<'a> {
     /// Nothing is written, because recreating children would work against a foreground deletion.
-    /// Test: `terminating_ds_causes_no_writes`.
+    // Test: `terminating_ds_causes_no_writes`.
     Terminating,
     /// Nothing else is planned until the orphans are adopted, because the snapshot ignores the
     /// groups of such a child and the replicas of such a scaler.
-    /// Test: `nothing_is_deleted_until_orphans_are_adopted`.
+    // Test: `nothing_is_deleted_until_orphans_are_adopted`.
     AdoptOrphans(DsOrphans<'a>),
     /// Children match the spec under another revision label. That is recorded before other writes,
     /// because their revision would no longer match the spec once one of them is deleted.
-    /// Test: `adoption_precedes_all_other_writes`.
+    // Test: `adoption_precedes_all_other_writes`.
     AdoptRevision,
     /// This version does not understand a spec well enough to act on it.
     StatusOnly(DsDecisions<'a>),
@@ -59,7 +59,7 @@ pub(super) enum MissingScaler {
         name: String,
     },
     /// An obsolete scaler has the name, and is deleted first.
-    /// Test: `obsolete_scaler_with_a_needed_name_is_deleted_without_a_conflict`.
+    // Test: `obsolete_scaler_with_a_needed_name_is_deleted_without_a_conflict`.
     AwaitsDeletion,
     /// Another scaler has this name.
     NameTaken(String),

@@ -24,7 +24,7 @@ use crate::status::patch::patch_failure_log;
 ///
 /// The write must precede the first write to a pod, so that a manager that stops in between leaves
 /// the evidence for the next one. The key is the leader's UID, so a group counts only once.
-/// Test: `crash_is_stored_between_the_restart_count_and_the_deletion`.
+// Test: `crash_is_stored_between_the_restart_count_and_the_deletion`.
 pub(super) fn record(
     group: &GroupContext<'_>,
     detected: Option<&PodFailure<'_>>,
@@ -61,7 +61,8 @@ pub(super) fn record(
 }
 
 /// Counts a crash against all nodes. A leader also exits when a worker's GPU fails, so only the
-/// exit of a worker points to a node. Test: `crash_counts_against_every_node_of_the_group`.
+/// exit of a worker points to a node.
+// Test: `crash_counts_against_every_node_of_the_group`.
 fn crash(group: &GroupContext<'_>) -> Option<NodeFailure> {
     let crashes: Vec<_> = group
         .members()
@@ -87,7 +88,8 @@ fn crash(group: &GroupContext<'_>) -> Option<NodeFailure> {
 }
 
 /// Names a device that a kubelet reports as Unhealthy. That signal has false alarms, so nothing is
-/// decided by it. Test: `unhealthy_device_is_named_but_fails_no_group`.
+/// decided by it.
+// Test: `unhealthy_device_is_named_but_fails_no_group`.
 fn unhealthy_device(group: &GroupContext<'_>) -> Option<String> {
     let mut pods = group.members();
     pods.find_map(|pod| {
@@ -101,8 +103,8 @@ fn unhealthy_device(group: &GroupContext<'_>) -> Option<String> {
 
 /// Returns whether a member was deleted, evicted or rejected, is on a lost node or is
 /// unschedulable. The other pods then crash because of that member, and not because of their nodes.
-/// Tests: `crash_with_another_explanation_blames_no_node`,
-/// `crash_after_an_unwatched_deletion_blames_no_node`.
+// Tests: `crash_with_another_explanation_blames_no_node`,
+// `crash_after_an_unwatched_deletion_blames_no_node`.
 fn lacks_a_peer(group: &GroupContext<'_>) -> bool {
     let (snapshot, leader) = (group.snapshot, &group.leader.meta);
     let is_absent = |pod: &Pod| {
@@ -123,7 +125,7 @@ fn lacks_a_peer(group: &GroupContext<'_>) -> bool {
 
 /// Returns whether all peers that the `crashed` pod needs had started. A process can exit on any
 /// node because it cannot reach a peer that is missing or still pulls its image.
-/// Test: `crash_with_another_explanation_blames_no_node`.
+// Test: `crash_with_another_explanation_blames_no_node`.
 fn have_peers_started(group: &GroupContext<'_>, crashed: &Pod) -> bool {
     if group.size() <= 1 || group.starts_alone() {
         return true;

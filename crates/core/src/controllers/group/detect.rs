@@ -152,8 +152,8 @@ pub(super) fn detect<'a>(group: &GroupContext<'a>) -> Detection<'a> {
 
 /// Returns whether a lost worker is assumed to have been evicted, which would explain the crashes
 /// among `failures`. This applies under a `disruptionPolicy`, because an eviction that no manager
-/// watched leaves no other trace. Test:
-/// `worker_that_is_lost_unseen_under_a_disruption_policy_is_not_counted`.
+/// watched leaves no other trace.
+// Test: `worker_that_is_lost_unseen_under_a_disruption_policy_is_not_counted`.
 fn may_be_unseen_eviction(group: &GroupContext<'_>, failures: &[PodFailure<'_>]) -> bool {
     group.lws.spec.disruption_policy.is_some()
         && failures
@@ -162,8 +162,8 @@ fn may_be_unseen_eviction(group: &GroupContext<'_>, failures: &[PodFailure<'_>])
 }
 
 /// Returns the failures of existing pods. Workers of a previous leader are ignored, or their
-/// termination would recreate every replacement group. Test:
-/// `worker_of_the_previous_leader_is_ignored`.
+/// termination would recreate every replacement group.
+// Test: `worker_of_the_previous_leader_is_ignored`.
 fn existing_pod_failures<'a>(group: &GroupContext<'a>) -> Vec<PodFailure<'a>> {
     let workers = group
         .snapshot
@@ -245,9 +245,9 @@ fn select<'a>(
         .min_by_key(|failed| (Reverse(failed.action), failed.time()))
 }
 
-/// Returns whether a deleted pod was a worker of the current leader. Tests:
-/// `deleted_worker_of_another_revision_is_not_a_failure`,
-/// `copy_of_a_worker_never_recreates_the_group`.
+/// Returns whether a deleted pod was a worker of the current leader.
+// Tests: `deleted_worker_of_another_revision_is_not_a_failure`,
+// `copy_of_a_worker_never_recreates_the_group`.
 fn belongs_to_group(group: &GroupContext<'_>, tombstone: &Tombstone) -> bool {
     tombstone.pod.meta.label(label::REVISION) == group.leader.meta.label(label::REVISION)
         && group.snapshot.has_worker_name(&tombstone.pod)
@@ -319,9 +319,9 @@ pub(super) fn unready_since(group: &GroupContext<'_>, now: Timestamp) -> Option<
 }
 
 /// Returns whether the group has a lost node and either `nodeLost` handles it or the group cannot
-/// be replaced. The deadlines do not apply in either case. Tests:
-/// `deadline_waits_for_a_lost_node_that_the_policy_handles_or_that_blocks_a_replacement`,
-/// `deadline_waits_for_a_lost_pool`.
+/// be replaced. The deadlines do not apply in either case.
+// Tests:
+// `deadline_waits_for_a_lost_node_that_the_policy_handles_or_that_blocks_a_replacement`, `deadline_waits_for_a_lost_pool`.
 fn awaits_node(group: &GroupContext<'_>, policy: &FailurePolicy) -> bool {
     let nodes = &group.snapshot.lost_nodes;
     let template = &group.spec.leader_worker_template;

@@ -27,8 +27,8 @@ pub(super) enum Exhausted<'a> {
 }
 
 /// Decides what an exhausted group needs, if anything. If the leader workload no longer owns the
-/// leader, the group can be finalized but is never deleted. Test:
-/// `exhausted_leader_with_another_owner_is_not_deleted`.
+/// leader, the group can be finalized but is never deleted.
+// Test: `exhausted_leader_with_another_owner_is_not_deleted`.
 pub(super) fn assess<'a>(group: &GroupContext<'a>) -> Result<Option<Exhausted<'a>>, PlanError> {
     let (snapshot, lws, leader) = (group.snapshot, group.lws, group.leader);
     let finalize = |counts: Option<RestartCounts>| {
@@ -70,8 +70,8 @@ fn cleared_counts(group: &GroupContext<'_>) -> Result<Option<RestartCounts>, Pla
 }
 
 /// Annotates the leader as exhausted, adds the finalizer to all pods and deletes the leader. The
-/// annotation comes first so that an interrupted sequence is resumed. Test:
-/// `interrupted_exhaustion_is_resumed`.
+/// annotation comes first so that an interrupted sequence is resumed.
+// Test: `interrupted_exhaustion_is_resumed`.
 pub(super) fn terminate(
     group: &GroupContext<'_>,
     cause: Option<PodFailureCause>,
@@ -94,7 +94,7 @@ pub(super) fn terminate(
 }
 
 /// Marks the leader as exhausted, and discards a recovery request that predates the exhaustion.
-/// Test: `exhaustion_annotates_the_leader_and_adds_finalizers_before_the_deletion`.
+// Test: `exhaustion_annotates_the_leader_and_adds_finalizers_before_the_deletion`.
 fn mark_exhausted(leader: &Pod) -> Option<Step> {
     let is_marked = leader.is_exhausted();
     if is_marked && leader.meta.has_finalizer(EXHAUSTED_FINALIZER) {
@@ -114,8 +114,8 @@ fn mark_exhausted(leader: &Pod) -> Option<Step> {
 }
 
 /// Returns whether a worker needs the finalizer. The API server rejects new finalizers on
-/// terminating pods. Test:
-/// `exhaustion_annotates_the_leader_and_adds_finalizers_before_the_deletion`.
+/// terminating pods.
+// Test: `exhaustion_annotates_the_leader_and_adds_finalizers_before_the_deletion`.
 fn is_retainable(group: &GroupContext<'_>, pod: &Pod) -> bool {
     pod.meta.uid != group.leader.meta.uid
         && !pod.meta.is_terminating()
@@ -134,7 +134,8 @@ fn members<'a>(snapshot: &'a GroupSnapshot, leader: &'a Pod) -> impl Iterator<It
 }
 
 /// Returns the pods to finalize. The leader is last, or its replacement would start while the old
-/// workers still hold their names. Test: `recovery_clears_the_count_and_finalizes_the_leader_last`.
+/// workers still hold their names.
+// Test: `recovery_clears_the_count_and_finalizes_the_leader_last`.
 pub(super) fn retained_pods(snapshot: &GroupSnapshot) -> Vec<&Pod> {
     let Some(leader) = snapshot.leader.as_deref() else {
         return snapshot.pods().filter(|pod| is_retained(pod)).collect();
@@ -147,8 +148,8 @@ pub(super) fn retained_pods(snapshot: &GroupSnapshot) -> Vec<&Pod> {
 }
 
 /// Returns the retained pods that have no exhausted leader, for example because a user removed the
-/// leader's finalizers. They could never be recovered, and would block the replacement group. Test:
-/// `workers_are_finalized_when_their_exhausted_leader_is_gone`.
+/// leader's finalizers. They could never be recovered, and would block the replacement group.
+// Test: `workers_are_finalized_when_their_exhausted_leader_is_gone`.
 pub(super) fn abandoned_pods(snapshot: &GroupSnapshot) -> Vec<&Pod> {
     if snapshot.leader.as_deref().is_some_and(Pod::is_exhausted) {
         return Vec::new();
@@ -167,8 +168,8 @@ fn is_retained(pod: &Pod) -> bool {
 }
 
 /// Returns whether the foreground deletion of the leader's workload waits for this group. The
-/// workload cannot be recreated until then, which keeps all other groups down. Test:
-/// `only_foreground_deletion_of_the_leader_workload_finalizes_the_group`.
+/// workload cannot be recreated until then, which keeps all other groups down.
+// Test: `only_foreground_deletion_of_the_leader_workload_finalizes_the_group`.
 fn blocks_workload_deletion(snapshot: &GroupSnapshot, lws: &Lws) -> bool {
     let workloads = [
         snapshot.owned_leader_sts(lws).map(|owned| &owned.meta),
@@ -206,9 +207,9 @@ fn is_obsolete(snapshot: &GroupSnapshot, lws: &Lws, leader: &Pod) -> Result<bool
     }
 }
 
-/// Returns whether the group is outdated, already replaced, or in excess of `spec.replicas`. Tests:
-/// `exhausted_group_is_finalized_if_its_revision_is_old_or_others_fill_all_slots`,
-/// `exhausted_group_is_kept_if_the_deployment_names_no_revision`.
+/// Returns whether the group is outdated, already replaced, or in excess of `spec.replicas`.
+// Tests:
+// `exhausted_group_is_finalized_if_its_revision_is_old_or_others_fill_all_slots`, `exhausted_group_is_kept_if_the_deployment_names_no_revision`.
 fn is_hash_group_obsolete(
     snapshot: &GroupSnapshot,
     lws: &Lws,
@@ -224,8 +225,9 @@ fn is_hash_group_obsolete(
 }
 
 /// Returns whether the group is beyond the replicas, or outdated and at or above the partition.
-/// Fails if its index is malformed. Tests: `scale_down_or_rollout_finalizes_the_group`,
-/// `exhausted_group_is_finalized_only_once_its_stateful_set_would_replace_it`.
+/// Fails if its index is malformed.
+// Tests: `scale_down_or_rollout_finalizes_the_group`,
+// `exhausted_group_is_finalized_only_once_its_stateful_set_would_replace_it`.
 fn is_ordinal_group_obsolete(
     lws: &Lws,
     leader_sts: &StatefulSet,

@@ -75,8 +75,8 @@ impl StalledDeletion<'_> {
     }
 }
 
-/// Returns whether `sts` is a deleted worker StatefulSet that only another program keeps. Test:
-/// `only_a_worker_sts_that_nothing_but_another_program_keeps_is_deleted_again`.
+/// Returns whether `sts` is a deleted worker StatefulSet that only another program keeps.
+// Test: `only_a_worker_sts_that_nothing_but_another_program_keeps_is_deleted_again`.
 fn is_worker_sts_held_by_finalizer(sts: &StatefulSet) -> bool {
     let meta = &sts.meta;
     meta.stalls_collection()
@@ -85,8 +85,8 @@ fn is_worker_sts_held_by_finalizer(sts: &StatefulSet) -> bool {
 }
 
 /// Returns whether `sts` has a pod that is not terminating, although its leader has exited or is
-/// gone. The workers of a running leader may be serving, and could not be replaced. Test:
-/// `workers_stop_once_their_leader_has_exited`.
+/// gone. The workers of a running leader may be serving, and could not be replaced.
+// Test: `workers_stop_once_their_leader_has_exited`.
 fn has_abandoned_workers(snapshot: &GroupSnapshot, sts: &StatefulSet) -> bool {
     if let Some(leader) = &snapshot.leader
         && sts.meta.is_controlled_by(&leader.meta.uid)
@@ -101,8 +101,8 @@ fn has_abandoned_workers(snapshot: &GroupSnapshot, sts: &StatefulSet) -> bool {
 }
 
 /// Returns an exited Hash leader whose foreground deletion waits for a StatefulSet without pods.
-/// Tests: `exited_hash_leader_does_not_wait_for_a_worker_sts_without_pods`,
-/// `hash_leader_is_not_deleted_again_while_it_has_another_reason_to_remain`.
+// Tests:
+// `exited_hash_leader_does_not_wait_for_a_worker_sts_without_pods`, `hash_leader_is_not_deleted_again_while_it_has_another_reason_to_remain`.
 fn waiting_leader(snapshot: &GroupSnapshot) -> Option<&Pod> {
     let leader = snapshot.leader.as_deref()?;
     let sts = snapshot.owned_worker_sts()?;

@@ -17,7 +17,8 @@ use crate::model::state::RestartCounts;
 use crate::model::{Pod, Uid};
 
 /// The time for which the tombstone of a failed leader waits for a replacement. A scale-down, for
-/// example, leaves it without one. Test: `rejected_leader_without_a_replacement_is_forgotten`.
+/// example, leaves it without one.
+// Test: `rejected_leader_without_a_replacement_is_forgotten`.
 const REPLACEMENT_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
 
 /// The effect of the previous Ordinal leader's exit on its replacement.
@@ -30,9 +31,9 @@ pub(super) enum Inherited<'a> {
 }
 
 /// Returns whether the exit of `leader` is a failure of the workload, to which the rules and the
-/// restart limit apply. A rejection or a lost node says nothing about the workload. Tests:
-/// `leader_that_ends_with_its_node_is_not_counted`,
-/// `replacement_of_a_rejected_ordinal_leader_waits_without_using_the_restart_limit`.
+/// restart limit apply. A rejection or a lost node says nothing about the workload.
+// Tests: `leader_that_ends_with_its_node_is_not_counted`,
+// `replacement_of_a_rejected_ordinal_leader_waits_without_using_the_restart_limit`.
 pub(super) fn is_workload_failure(group: &GroupContext<'_>, leader: &Pod) -> bool {
     group.recreates_on_failure()
         && !leader.is_rejected
@@ -53,16 +54,16 @@ pub(super) fn failure<'a>(group: &GroupContext<'_>, leader: &'a Pod) -> PodFailu
 }
 
 /// Returns whether the replacement of an exited Hash leader gets a scheduling gate. A pod with
-/// `nodeName` cannot have one, so failed replacements would pile up during a backoff. Test:
-/// `rejected_hash_leader_is_deleted_at_once_if_it_is_old_or_its_replacement_has_no_gate`.
+/// `nodeName` cannot have one, so failed replacements would pile up during a backoff.
+// Test: `rejected_hash_leader_is_deleted_at_once_if_it_is_old_or_its_replacement_has_no_gate`.
 pub(super) fn is_replacement_gated(group: &GroupContext<'_>) -> bool {
     let template = group.lws.spec.leader_worker_template.leader_template();
     template.spec_field("nodeName").is_none_or(|it| it == "")
 }
 
 /// Applies the rules, the restart limit and the backoff to the exit of the previous Ordinal leader.
-/// Returns `None` if nothing is left to do. Test:
-/// `eviction_by_the_kubelet_has_the_same_outcome_on_every_rank`.
+/// Returns `None` if nothing is left to do.
+// Test: `eviction_by_the_kubelet_has_the_same_outcome_on_every_rank`.
 pub(super) fn inherited<'a>(group: &GroupContext<'a>, timers: &Timers) -> Option<Inherited<'a>> {
     let previous = predecessor(group.snapshot)?;
     let (revision, index) = (group.leader.meta.label(label::REVISION), group.index());
@@ -140,7 +141,7 @@ pub(super) fn handled_leader(
 
 /// Returns the failed leader, if the current one comes from the same StatefulSet. A set that is
 /// recreated under the same name must not inherit the failures of the deleted one.
-/// Test: `leader_of_a_recreated_stateful_set_inherits_no_failure`.
+// Test: `leader_of_a_recreated_stateful_set_inherits_no_failure`.
 fn predecessor(snapshot: &GroupSnapshot) -> Option<&Pod> {
     let leader = snapshot.leader.as_ref()?;
     snapshot

@@ -3,8 +3,8 @@
 //! Every deletion is preceded by a read of the Node from the API server, because a stalled watch
 //! would hide that it is Ready again. Nothing is deleted while most nodes are lost: the likely
 //! cause is then the control plane or the network, and the pods are still serving. For the same
-//! reason, a group that has not failed stays while its [pool](crate::policies::capacity::node_pool) is
-//! lost, and by default while its replacement [would wait](LostPod::blocks_replacement) for the
+//! reason, a group that has not failed stays while its [pool](crate::policies::capacity::node_pool)
+//! is lost, and by default while its replacement [would wait](LostPod::blocks_replacement) for the
 //! same node.
 
 use std::time::Duration;
@@ -58,7 +58,8 @@ impl<'a> LostPod<'a> {
 
     /// Returns whether the replacement of the group would wait for this node. An Ordinal group
     /// needs the name of the pod, which only its kubelet, the deletion of the Node or a force
-    /// deletion can free. Test: `default_recreates_only_a_group_that_can_be_replaced`.
+    /// deletion can free.
+    // Test: `default_recreates_only_a_group_that_can_be_replaced`.
     pub(super) fn blocks_replacement(self, lws: &Lws) -> bool {
         if lws.spec.group_identity() == GroupIdentity::Hash || self.node == NodeState::Deleted {
             return false;
@@ -79,11 +80,11 @@ impl<'a> LostPod<'a> {
     ///
     /// In a graceful shutdown, that report is the only sign until the pod's containers have exited.
     /// By the time that the pod gets the condition `DisruptionTarget`, its peers have crashed.
-    /// Test: `crash_during_the_shutdown_of_a_peers_node_is_not_counted`.
     ///
     /// A pod that tolerates the node's taints can be scheduled there afterwards. Such a pod does
-    /// not count, or its group could crash forever without a backoff or a limit. Test:
-    /// `crash_is_counted_if_the_node_was_not_ready_before_the_pod_existed`.
+    /// not count, or its group could crash forever without a backoff or a limit.
+    // Tests: `crash_during_the_shutdown_of_a_peers_node_is_not_counted`,
+    // `crash_is_counted_if_the_node_was_not_ready_before_the_pod_existed`.
     fn is_interrupted_by_kubelet(self) -> bool {
         let NodeState::NotReady(since) = self.node else {
             return false;
@@ -95,7 +96,7 @@ impl<'a> LostPod<'a> {
     ///
     /// The delay also runs from the loss of the node, and from the end of a cluster-wide outage:
     /// nodes return one by one, and the last ones must not be due as soon as half are back.
-    /// Test: `delay_restarts_after_a_cluster_wide_outage`.
+    // Test: `delay_restarts_after_a_cluster_wide_outage`.
     fn is_due(
         self,
         snapshot: &GroupSnapshot,
@@ -111,8 +112,8 @@ impl<'a> LostPod<'a> {
     }
 }
 
-/// Returns `failurePolicy`, unless the spec has settings that this version cannot interpret. Test:
-/// `pod_is_not_force_deleted_while_the_failure_handling_is_not_understood`.
+/// Returns `failurePolicy`, unless the spec has settings that this version cannot interpret.
+// Test: `pod_is_not_force_deleted_while_the_failure_handling_is_not_understood`.
 fn policy(lws: &Lws) -> Option<&FailurePolicy> {
     if lws.unsupported.is_undecodable() || lws.unsupported.blocks_recreation() {
         return None;
@@ -124,9 +125,9 @@ fn policy(lws: &Lws) -> Option<&FailurePolicy> {
 /// `afterSeconds`.
 ///
 /// A group that `has_failed` does not wait. Its other pods often crash before `afterSeconds` have
-/// passed, and that must not count as a restart. For a node that is
-/// [shutting down](LostPod::is_interrupted_by_kubelet), this holds without any policy. Test:
-/// `pod_that_crashes_after_the_loss_uses_no_restart_limit`.
+/// passed, and that must not count as a restart. For a node that is [shutting
+/// down](LostPod::is_interrupted_by_kubelet), this holds without any policy.
+// Test: `pod_that_crashes_after_the_loss_uses_no_restart_limit`.
 pub(super) fn lost_member<'a>(
     group: &GroupContext<'a>,
     has_failed: bool,
@@ -181,7 +182,7 @@ pub(super) fn lost_member<'a>(
 
 /// Returns whether a group that has not failed may leave its lost node. Unless the user has set
 /// `afterSeconds`, a group that cannot be replaced stays, and serves again when the node returns.
-/// Test: `default_recreates_only_a_group_that_can_be_replaced`.
+// Test: `default_recreates_only_a_group_that_can_be_replaced`.
 fn may_leave(lws: &Lws, lost: LostPod<'_>) -> bool {
     has_explicit_delay(lws) || !lost.blocks_replacement(lws)
 }
@@ -191,7 +192,8 @@ fn may_leave(lws: &Lws, lost: LostPod<'_>) -> bool {
 /// A pod that tolerates the node's taints can be scheduled there again. It then waits as long as
 /// the node had been lost when the pod was created, which doubles the delay with each attempt. For
 /// example, with `afterSeconds: 60` and a node that is lost at 0 s, the group is recreated at about
-/// 60 s, 120 s and 240 s. Test: `pod_that_was_placed_on_a_lost_node_backs_off`.
+/// 60 s, 120 s and 240 s.
+// Test: `pod_that_was_placed_on_a_lost_node_backs_off`.
 fn has_waited(
     snapshot: &GroupSnapshot,
     lost: LostPod<'_>,
@@ -227,8 +229,8 @@ pub(super) enum StuckPod<'a> {
 }
 
 /// Returns the stuck pods that are due for a deletion. This applies whatever the group's verdict.
-/// Workers stay while their deletion would take their claims along. Test:
-/// `workers_of_a_stuck_leader_are_kept_while_their_deletion_would_delete_claims`.
+/// Workers stay while their deletion would take their claims along.
+// Test: `workers_of_a_stuck_leader_are_kept_while_their_deletion_would_delete_claims`.
 pub(super) fn stuck_pods<'a>(
     snapshot: &'a GroupSnapshot,
     timers: &mut Timers,
@@ -251,10 +253,9 @@ pub(super) fn stuck_pods<'a>(
 /// Returns the leader if it is on a lost node and its grace period has ended. If the node was
 /// already unreachable when the leader was deleted, the leader is returned without that wait,
 /// because no kubelet has seen the deletion. If the node was deleted, the leader is not returned,
-/// because Kubernetes itself removes it. Tests:
-/// `workers_of_a_leader_terminating_on_a_lost_node_are_deleted_without_a_policy`,
-/// `workers_do_not_wait_for_a_leader_that_was_deleted_while_unreachable`,
-/// `workers_are_left_to_kubernetes_if_it_is_about_to_delete_them`.
+/// because Kubernetes itself removes it.
+// Tests:
+// `workers_of_a_leader_terminating_on_a_lost_node_are_deleted_without_a_policy`, `workers_do_not_wait_for_a_leader_that_was_deleted_while_unreachable`, `workers_are_left_to_kubernetes_if_it_is_about_to_delete_them`.
 fn due_leader<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> Option<LostPod<'a>> {
     let leader = LostPod::find(snapshot, snapshot.leader.as_ref()?)?;
     let deadline = leader.pod.meta.deletion_timestamp?;
@@ -272,8 +273,8 @@ fn due_leader<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> Option<Lo
 }
 
 /// Returns the pod for which `afterSeconds` would recreate the group, if its leader were not
-/// terminating already. An eviction must not make the recovery from a lost node slower. Test:
-/// `workers_of_an_evicted_leader_stop_when_a_lost_node_would_recreate_the_group`.
+/// terminating already. An eviction must not make the recovery from a lost node slower.
+// Test: `workers_of_an_evicted_leader_stop_when_a_lost_node_would_recreate_the_group`.
 fn due_member<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> Option<LostPod<'a>> {
     let (lws, leader) = (snapshot.owning_lws()?, snapshot.leader.as_ref()?);
     // A foreground deletion already stops the workers. Test:
@@ -337,7 +338,8 @@ fn unreachable_pod<'a>(
 }
 
 /// Builds the deletions for stuck pods. Each has its own batch of steps, so that a failed check
-/// skips only that deletion. Test: `each_force_deletion_depends_only_on_its_own_checks`.
+/// skips only that deletion.
+// Test: `each_force_deletion_depends_only_on_its_own_checks`.
 pub(super) fn remove(lws: Option<&Lws>, stuck_pods: &[StuckPod<'_>]) -> Vec<Step> {
     let mut all = Vec::new();
     for (batch, stuck) in (1..).zip(stuck_pods) {

@@ -34,7 +34,7 @@ pub struct PacingSnapshot {
     other_group: Option<(Timestamp, ObjectKey)>,
     /// The time of the last recreation for that deadline. The age of the youngest leader cannot
     /// stand in for it, because a scale-up or a crash loop would then keep a hung group waiting.
-    /// Test: `only_a_recent_recreation_for_the_deadline_in_the_same_role_delays_a_group`.
+    // Test: `only_a_recent_recreation_for_the_deadline_in_the_same_role_delays_a_group`.
     last_recreation: Option<Timestamp>,
     /// The creation time of the youngest group that has become ready.
     latest_start: Option<Timestamp>,
@@ -111,12 +111,12 @@ impl PacingSnapshot {
     /// A quarter of the groups are recreated in each period. The period is the unready deadline
     /// once a new group has become ready, which shows that recreating helps. Until then it is the
     /// startup deadline, if that is longer. The next group does not wait for the replacement, which
-    /// can also fail to start for a reason of its own. Test:
-    /// `period_is_the_startup_deadline_until_a_replacement_is_ready`.
+    /// can also fail to start for a reason of its own.
     ///
     /// For example, 4 groups with deadlines of 120 s and 1800 s become unready at 0 s. The first is
     /// recreated at 120 s. If it is ready at 700 s, the others follow by 820 s, 940 s and 1060 s.
     /// If it never is, they follow at 1920 s, 3720 s and 5520 s.
+    // Test: `period_is_the_startup_deadline_until_a_replacement_is_ready`.
     pub(super) fn delay(
         &self,
         leader: &Pod,
@@ -152,8 +152,9 @@ impl PacingSnapshot {
 }
 
 /// Returns the leaders whose groups a deadline can still recreate. Waiting for any other group
-/// would never end. Tests: `group_waits_only_for_an_earlier_one_that_the_deadline_can_recreate`,
-/// `starting_group_waits_only_for_an_earlier_one_that_the_deadline_can_recreate`.
+/// would never end.
+// Tests:
+// `group_waits_only_for_an_earlier_one_that_the_deadline_can_recreate`, `starting_group_waits_only_for_an_earlier_one_that_the_deadline_can_recreate`.
 fn candidates<'a>(
     lws: &'a Lws,
     was_ready: bool,

@@ -29,7 +29,8 @@ pub(super) enum GateUpdate<'a> {
 
 /// The cached object that makes a group unready. It is confirmed before a gate closes, because a
 /// manager that has just started may have a stale copy, and must not take a serving group out of
-/// its Services. Test: `unready_worker_makes_its_leader_unready`.
+/// its Services.
+// Test: `unready_worker_makes_its_leader_unready`.
 pub(super) enum Unreadiness<'a> {
     Pod(&'a Pod),
     Node(LostPod<'a>),
@@ -71,7 +72,7 @@ pub(super) fn assess<'a>(
 }
 
 /// Closes the open gates of a group that cannot serve, even if its leader is terminating or gone.
-/// Test: `gates_close_while_the_lws_is_being_deleted`.
+// Test: `gates_close_while_the_lws_is_being_deleted`.
 pub(super) fn close_if_broken(snapshot: &GroupSnapshot) -> Option<GateUpdate<'_>> {
     let pods = open_gates(snapshot);
     if pods.is_empty() || can_serve(snapshot) {
@@ -110,8 +111,8 @@ fn open<'a>(snapshot: &'a GroupSnapshot, leader: &'a Pod) -> Option<GateUpdate<'
 
 /// Returns the pods of the LeaderWorkerSet whose gate is open. A terminating pod is left out,
 /// because it has already left the endpoints.
-/// Tests: `gates_close_after_one_check_of_the_cause_unless_it_needs_none`,
-/// `gate_of_a_pod_that_only_resembles_a_worker_is_not_closed`.
+// Tests:
+// `gates_close_after_one_check_of_the_cause_unless_it_needs_none`, `gate_of_a_pod_that_only_resembles_a_worker_is_not_closed`.
 fn open_gates(snapshot: &GroupSnapshot) -> Vec<&Pod> {
     let Some(lws) = snapshot.owning_lws() else {
         return Vec::new();
@@ -144,7 +145,7 @@ fn named_workers(snapshot: &GroupSnapshot) -> impl Iterator<Item = &Pod> {
 }
 
 /// Returns the object to confirm before the `open` gates are closed.
-/// Test: `gates_close_after_one_check_of_the_cause_unless_it_needs_none`.
+// Test: `gates_close_after_one_check_of_the_cause_unless_it_needs_none`.
 fn evidence<'a>(snapshot: &'a GroupSnapshot, open: &[&Pod]) -> Option<Unreadiness<'a>> {
     let first_written = open.first()?;
     let group = snapshot.view()?;

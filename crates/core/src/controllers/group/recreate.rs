@@ -75,7 +75,8 @@ fn crash_grace_period(group: &GroupContext<'_>, removal: &Removal<'_>) -> Option
 
 /// Shortens the grace period in the worker StatefulSet's template, because it may replace deleted
 /// workers before the leader is deleted. `OnDelete` keeps this change from starting a rolling
-/// update. Test: `only_longer_grace_periods_are_shortened`.
+/// update.
+// Test: `only_longer_grace_periods_are_shortened`.
 fn shorten_replacements(group: &GroupContext<'_>, seconds: u32) -> Option<Step> {
     let sts = group.snapshot.owned_worker_sts()?;
     let body = json!({"spec": {

@@ -18,8 +18,8 @@ use super::respond::{self, Response};
 use super::snapshot::was_worker_of;
 use crate::model::StatefulSet;
 
-/// Returns the backoff of a rejected Hash leader, or `None` if it can be deleted now. Test:
-/// `rejected_hash_leader_is_deleted_at_once_if_it_is_old_or_its_replacement_has_no_gate`.
+/// Returns the backoff of a rejected Hash leader, or `None` if it can be deleted now.
+// Test: `rejected_hash_leader_is_deleted_at_once_if_it_is_old_or_its_replacement_has_no_gate`.
 pub(super) fn hash_backoff(group: &GroupContext<'_>, timers: &mut Timers) -> Option<Response> {
     if !group.leader.is_rejected || !leader_exit::is_replacement_gated(group) {
         return None;
@@ -32,9 +32,9 @@ pub(super) fn hash_backoff(group: &GroupContext<'_>, timers: &mut Timers) -> Opt
 }
 
 /// Returns the worker StatefulSet of a group in backoff, if one of its pods was rejected or its
-/// leader has exited. A rollout or scale-down would not remove the workers of such a leader. Tests:
-/// `workers_are_terminated_if_another_is_rejected_during_the_backoff`,
-/// `workers_of_a_hash_leader_stop_during_its_backoff`.
+/// leader has exited. A rollout or scale-down would not remove the workers of such a leader.
+// Tests:
+// `workers_are_terminated_if_another_is_rejected_during_the_backoff`, `workers_of_a_hash_leader_stop_during_its_backoff`.
 pub(super) fn workers_to_stop<'a>(group: &GroupContext<'a>) -> Option<&'a StatefulSet> {
     let sts = group.snapshot.owned_worker_sts()?;
     if sts.meta.is_terminating() {

@@ -121,8 +121,8 @@ pub(super) fn choose(
 ///
 /// The replacement of an exited Hash leader is created at once, and waits behind its gate for that
 /// leader's delay. If it exits too, a delay from its creation would already be over. So its delay
-/// runs from its exit, but starts at most one delay after its creation. Test:
-/// `rejected_hash_leader_stays_for_the_backoff_without_using_the_restart_limit`.
+/// runs from its exit, but starts at most one delay after its creation.
+// Test: `rejected_hash_leader_stays_for_the_backoff_without_using_the_restart_limit`.
 fn backoff_start(leader: &Pod, delay: Duration, now: Timestamp) -> Option<Timestamp> {
     let created = leader.meta.creation_timestamp?;
     if !leader.is_terminal() || !leader.is_hash() {
@@ -138,8 +138,8 @@ fn backoff_start(leader: &Pod, delay: Duration, now: Timestamp) -> Option<Timest
 /// The delay runs from the leader's creation, so it needs no stored timer, and a group that fails
 /// after running for a long time is recreated immediately. See `docs/design/failure-handling.md`.
 ///
-/// A creation time in the future counts as `now`, so the result never exceeds the full delay. Test:
-/// `delay_runs_from_the_creation_of_the_leader`.
+/// A creation time in the future counts as `now`, so the result never exceeds the full delay.
+// Test: `delay_runs_from_the_creation_of_the_leader`.
 pub fn remaining_backoff(
     backoff: &RestartBackoff,
     count: i32,

@@ -88,11 +88,11 @@ pub(super) fn worst_restart<'a>(
 }
 
 /// Returns whether `restart` is an [init retry](Restart::is_init_retry) that precedes the start of
-/// a group under `RecreateGroupAfterStart`. Test:
-/// `after_start_forgives_init_retries_only_before_the_start`.
+/// a group under `RecreateGroupAfterStart`.
 ///
 /// Other early restarts are only postponed, because a peer may have connected to the process that
 /// exited, and would wait for it forever.
+// Test: `after_start_forgives_init_retries_only_before_the_start`.
 fn is_forgiven(group: &GroupContext<'_>, restart: &Restart) -> bool {
     let has_started = WorkerRecord::read(&group.leader.meta).is_some_and(|record| record.started);
     restart.is_init_retry && group.recreates_on_failure() && group.waits_for_start() && !has_started
@@ -107,8 +107,8 @@ pub(super) fn newly_ignored<'a>(group: &GroupContext<'_>, pod: &'a Pod) -> Optio
     new_restarts(pod).next()
 }
 
-/// Returns the restarts that are not recorded as ignored. Test:
-/// `removed_ignore_rule_affects_only_later_restarts`.
+/// Returns the restarts that are not recorded as ignored.
+// Test: `removed_ignore_rule_affects_only_later_restarts`.
 fn new_restarts(pod: &Pod) -> impl Iterator<Item = &Restart> {
     let ignored = IgnoredRestarts::read(&pod.meta);
     pod.restarts

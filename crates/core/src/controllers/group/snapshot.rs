@@ -77,8 +77,8 @@ pub struct GroupSnapshot {
     pub nodes_ready_since: Option<Timestamp>,
     /// Whether the pods on lost nodes could be scheduled on other nodes.
     pub pools: NodePools,
-    /// The group [cannot serve](crate::policies::capacity::cannot_serve). This is observed only while its set has
-    /// yields.
+    /// The group [cannot serve](crate::policies::capacity::cannot_serve). This is observed only
+    /// while its set has yields.
     pub cannot_serve: bool,
     /// The other groups, if this one may be recreated for a deadline.
     pub pacing: Option<PacingSnapshot>,

@@ -30,12 +30,13 @@ pub(super) struct GroupSync<'a> {
 /// An annotation that later failure detection relies on, and that is not stored yet.
 enum MissingAnnotation<'a> {
     /// The leader's [`WorkerRecord`], which reveals a worker that is replaced while no manager is
-    /// watching. Test: `missing_or_replaced_worker_is_a_counted_failure`.
+    /// watching.
+    // Test: `missing_or_replaced_worker_is_a_counted_failure`.
     Workers { pods: Vec<&'a Pod>, started: bool },
     /// The [`IgnoredRestarts`] of these pods. A restart count never resets, so without them the
     /// removal of a rule would recreate every group that it ever applied to, and the start of a
     /// group would make the retries of its init containers count.
-    /// Test: `removed_ignore_rule_affects_only_later_restarts`.
+    // Test: `removed_ignore_rule_affects_only_later_restarts`.
     IgnoredRestarts(Vec<(&'a Pod, &'a Restart)>),
 }
 
@@ -176,7 +177,7 @@ impl GroupSync<'_> {
 /// The scheduler and the kubelet update the leader at just this time, so a resourceVersion
 /// precondition would often fail. None is needed: however stale the cache is, `workers` were once
 /// the complete group of this leader, and the loss of any of them since then is a failure.
-/// Test: `recording_the_worker_uids_does_not_conflict_with_updates_of_the_leader`.
+// Test: `recording_the_worker_uids_does_not_conflict_with_updates_of_the_leader`.
 fn record_workers(leader: &Pod, workers: &[&Pod], started: bool) -> Step {
     let record = WorkerRecord::encode(&leader.meta, workers, started);
     let body = MetadataPatch::annotations(record).body();

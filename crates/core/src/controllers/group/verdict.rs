@@ -301,9 +301,9 @@ fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'
 }
 
 /// Returns the yield that the status of the LeaderWorkerSet asks for, unless the group has found
-/// room or may not yield for another reason by now. Tests:
-/// `group_is_kept_if_the_yield_no_longer_applies`,
-/// `group_does_not_give_way_unless_it_is_told_to_and_still_cannot_serve`.
+/// room or may not yield for another reason by now.
+// Tests: `group_is_kept_if_the_yield_no_longer_applies`,
+// `group_does_not_give_way_unless_it_is_told_to_and_still_cannot_serve`.
 fn due_reclaim<'a>(group: &GroupContext<'a>, now: Timestamp) -> Option<Removal<'a>> {
     let entry = reclaims::due(group.lws, &group.leader.meta, now)?;
     let pods = group.snapshot.pods_with_index.iter();
@@ -390,8 +390,8 @@ fn assess_deleted<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> Group
 }
 
 /// Returns the worker StatefulSet of a terminating leader, if it must not wait until the leader is
-/// gone. `Sequential` termination waits for the leader's containers, not for its object. Test:
-/// `sequential_policy_waits_for_the_containers_of_the_leader_but_not_for_its_object`.
+/// gone. `Sequential` termination waits for the leader's containers, not for its object.
+// Test: `sequential_policy_waits_for_the_containers_of_the_leader_but_not_for_its_object`.
 fn workers_to_stop<'a>(
     snapshot: &'a GroupSnapshot,
     leader: &Pod,

@@ -1,4 +1,5 @@
-//! Decides how many spare groups a set runs for its [moves](crate::policies::disruption::surge_evictions).
+//! Decides how many spare groups a set runs for its
+//! [moves](crate::policies::disruption::surge_evictions).
 //!
 //! The spares are added to the replicas of the leader workload, like the surge of a rollout. With
 //! Hash identity, a spare stays and takes the place of the evicted group. With Ordinal identity,
@@ -136,8 +137,9 @@ pub(super) fn for_ordinal(
 /// user's own budget. So it is requested only while an eviction waits for it, its drain has not
 /// ended, and every desired group has its nodes. If the policy lets no group go without a spare,
 /// the eviction counts as waiting even after its time is up, because only a spare can end the
-/// drain. Tests: `pending_spare_ends_with_its_drain`,
-/// `spare_without_nodes_is_requested_only_while_its_eviction_waits_and_no_other_group_needs_room`.
+/// drain.
+// Tests: `pending_spare_ends_with_its_drain`,
+// `spare_without_nodes_is_requested_only_while_its_eviction_waits_and_no_other_group_needs_room`.
 fn requested(surge_evictions: &SurgeEvictions, limits: RolloutLimits, now: Timestamp) -> u32 {
     // During a rollout, the rollout alone decides on extra groups.
     // Test: `each_mark_gets_a_spare_within_max_surge_and_none_during_a_rollout`.

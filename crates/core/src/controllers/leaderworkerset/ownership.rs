@@ -74,9 +74,8 @@ impl Corrections {
 /// program keeps the child, whose last groups would otherwise run on beside their replacements.
 ///
 /// This is the deletion that the garbage collector would make, so leaders still stop first.
-/// Tests: `deleted_child_stops_its_groups_while_only_another_program_keeps_it`,
-/// `deleted_child_keeps_a_workload_that_is_orphaned_or_terminating_or_owns_a_claim`,
-/// `deleted_set_without_a_parent_keeps_its_groups`.
+// Tests:
+// `deleted_child_stops_its_groups_while_only_another_program_keeps_it`, `deleted_child_keeps_a_workload_that_is_orphaned_or_terminating_or_owns_a_claim`, `deleted_set_without_a_parent_keeps_its_groups`.
 pub(super) fn stop_child_held_by_finalizer(snapshot: &LwsSnapshot) -> Option<Step> {
     let lws = &*snapshot.lws;
     let is_child = lws
@@ -105,7 +104,7 @@ pub(super) fn stop_child_held_by_finalizer(snapshot: &LwsSnapshot) -> Option<Ste
 /// Removes what the upstream controller (kubernetes-sigs/lws) copied from the LWS: the claim
 /// retention policy, and the labels and annotations by which deployment tools such as Argo CD track
 /// their objects. The pod template is unchanged, so no pod restarts.
-/// Test: `deployment_tool_metadata_is_not_inherited_and_is_removed_from_existing_workers`.
+// Test: `deployment_tool_metadata_is_not_inherited_and_is_removed_from_existing_workers`.
 fn repair_worker_sts(lws: &Lws, sts: &StatefulSet) -> Option<Step> {
     let removals = |lws_metadata: &CompactMap| -> Map<String, Value> {
         sts.tool_keys
@@ -145,10 +144,10 @@ fn repair_worker_sts(lws: &Lws, sts: &StatefulSet) -> Option<Step> {
 /// An orphan belongs to the LWS only if its name, labels and selector are those that the controller
 /// would give it. A restore creates objects in any order, so nothing waits for a missing leader:
 /// the rest of its group is deleted, and is recreated if the leader appears.
-/// Test: `adopts_or_deletes_only_orphans_of_this_lws`.
 ///
 /// The leader workload and the gang scheduling Workload are adopted by the code that creates them.
 /// Pods are adopted by their StatefulSet or ReplicaSet.
+// Test: `adopts_or_deletes_only_orphans_of_this_lws`.
 fn resolve_orphans(snapshot: &LwsSnapshot) -> Vec<Step> {
     let (lws, orphans) = (&*snapshot.lws, &snapshot.orphans);
     let leaders = leaders(snapshot);
@@ -215,8 +214,8 @@ fn adopt_or_delete_worker_sts(
 }
 
 /// Deletes an ownerless worker pod, unless the worker StatefulSet of its leader can adopt it.
-/// Tests: `deletes_only_orphaned_workers_that_cannot_join_a_leader`,
-/// `orphan_is_kept_if_it_has_another_owner_or_could_take_claims_with_it`.
+// Tests: `deletes_only_orphaned_workers_that_cannot_join_a_leader`,
+// `orphan_is_kept_if_it_has_another_owner_or_could_take_claims_with_it`.
 fn delete_unadoptable_worker(
     snapshot: &LwsSnapshot,
     leaders: &Leaders<'_>,
@@ -243,7 +242,7 @@ fn delete_unadoptable_worker(
 ///
 /// A leader with a scheduling gate has not started, so they belong to its predecessor. The leader
 /// address that they were given is wrong after a restore into another namespace.
-/// Test: `orphaned_workers_join_only_a_started_leader_that_they_were_created_for`.
+// Test: `orphaned_workers_join_only_a_started_leader_that_they_were_created_for`.
 fn can_join(leader: &Pod, workers: &Meta, annotations: &CompactMap) -> bool {
     let address = format!(
         "{}.{}.{}",

@@ -37,8 +37,8 @@ use crate::plan::RecordedFailure;
 /// Each revision has its own limit, because an admission policy can keep denying the updates of one
 /// revision's leaders. With a shared limit, those leaders would fill every batch, and no group of a
 /// corrected template could start.
-/// Tests: `large_set_starts_in_batches_so_that_its_status_stays_current`,
-/// `corrected_template_starts_behind_a_full_batch_of_old_leaders`.
+// Tests: `large_set_starts_in_batches_so_that_its_status_stays_current`,
+// `corrected_template_starts_behind_a_full_batch_of_old_leaders`.
 const STARTS_PER_REVISION: usize = 10;
 
 /// The decision about one gated leader.
@@ -54,42 +54,43 @@ pub(crate) enum Start {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum WaitReason {
     /// The spec cannot be decoded or has an invalid rollout limit, which blocks the reconcile.
-    /// Test: `leader_waits_while_the_spec_is_invalid`.
+    // Test: `leader_waits_while_the_spec_is_invalid`.
     InvalidSpec,
     /// The leader workload is terminating or awaits garbage collection, which blocks the reconcile.
-    /// Test: `leader_waits_while_the_leader_workload_is_deleted`.
+    // Test: `leader_waits_while_the_leader_workload_is_deleted`.
     WorkloadTerminating,
     /// The set has no place for the group, so Kubernetes is about to delete the leader. With Hash
     /// identity, an [exhausted](Pod::is_exhausted) group can also keep the place.
-    /// Test: `foreign_and_surplus_leaders_keep_their_gates`.
+    // Test: `foreign_and_surplus_leaders_keep_their_gates`.
     Surplus,
     /// The previous leader has failed, and `restartBackoff` delays the next attempt.
-    /// Test: `leader_waits_for_the_backoff_of_a_rejected_one`.
+    // Test: `leader_waits_for_the_backoff_of_a_rejected_one`.
     RestartBackoff,
     /// The previous group has yielded, and its replacement would take the same nodes back.
-    /// Test: `replacement_of_a_yielded_group_waits_until_the_entry_or_the_policy_ends`.
+    // Test: `replacement_of_a_yielded_group_waits_until_the_entry_or_the_policy_ends`.
     Reclaimed,
     /// The replaced group still has its nodes, so the new group would need additional ones. With
     /// Hash identity, this applies under `groupReplacementPolicy: PostTermination`.
-    /// Test: `leader_waits_for_the_workers_of_its_index_unless_nothing_deletes_them`.
+    // Test: `leader_waits_for_the_workers_of_its_index_unless_nothing_deletes_them`.
     OldGroupTerminating { groups: usize },
     /// A stopped Hash rollout is being scaled, and the leader's ReplicaSet may be about to shrink.
-    /// Test: `new_leader_stays_gated_while_a_stopped_rollout_is_scaled_up`.
+    // Test: `new_leader_stays_gated_while_a_stopped_rollout_is_scaled_up`.
     ReplicaSetScaling,
     /// The leader or its workers have yet to be adopted, for example after a restore.
-    /// Test: `foreign_and_surplus_leaders_keep_their_gates`.
+    // Test: `foreign_and_surplus_leaders_keep_their_gates`.
     NotOwned,
     /// The Service of `subdomainPolicy: UniquePerReplica` is missing, so workers could not resolve
-    /// the leader. Test: `leader_waits_for_its_own_service`.
+    /// the leader.
+    // Test: `leader_waits_for_its_own_service`.
     ServiceMissing,
     /// A PodGroup is missing or unusable, so the pods would not be scheduled as a gang.
-    /// Test: `leader_waits_for_its_pod_group`.
+    // Test: `leader_waits_for_its_pod_group`.
     PodGroupMissing,
     /// The ComputeDomain that the pods claim is missing or unusable.
-    /// Test: `domains_live_from_before_their_pods_start_until_they_are_gone`.
+    // Test: `domains_live_from_before_their_pods_start_until_they_are_gone`.
     ComputeDomain(AwaitedDomain),
     /// Other groups of the rollout go first, so that they do not divide the room that it frees.
-    /// Test: `new_groups_take_the_freed_room_and_then_start_one_at_a_time`.
+    // Test: `new_groups_take_the_freed_room_and_then_start_one_at_a_time`.
     Order(OrderLimit),
     /// The leader could start, but this reconcile already removes [`STARTS_PER_REVISION`] gates.
     BatchLimit,
@@ -100,8 +101,9 @@ pub(crate) type Starts<'a> = Vec<(&'a Arc<Pod>, Start)>;
 
 /// Decides which gated leaders start now.
 ///
-/// `start_decisions` says whether the place of each leader in the set is free. That is the only part that
-/// depends on `groupIdentity`: see [`ordinal_start_decisions`] and `hash::replacement::start_decisions`.
+/// `start_decisions` says whether the place of each leader in the set is free. That is the only
+/// part that depends on `groupIdentity`: see [`ordinal_start_decisions`] and
+/// `hash::replacement::start_decisions`.
 pub(super) fn decide<'a>(snapshot: &LwsSnapshot, start_decisions: Starts<'a>) -> Starts<'a> {
     let gates = &snapshot.gates;
     let mut order = gates.order.clone();

@@ -63,7 +63,7 @@ impl StopCause {
 ///
 /// It includes the rolling update configuration. Editing that is how users unblock a rollout, so it
 /// must restart the deadline and thereby end a stop.
-/// Test: `other_limits_restart_the_deadline_of_an_incomplete_rollout_only`.
+// Test: `other_limits_restart_the_deadline_of_an_incomplete_rollout_only`.
 pub(super) fn progress_target(lws: &Lws, revision_key: &str) -> String {
     let spec = &lws.spec;
     let [unavailable, surge] =

@@ -1,7 +1,7 @@
 //! Selects the revision that a LeaderWorkerSet runs, and checks its pod templates.
 //!
-//! [`revisions`] finds the revision of the spec, and `template_check` tries a new one with a dry run.
-//! `selection` decides whether a reconcile applies that template or an earlier one.
+//! [`revisions`] finds the revision of the spec, and `template_check` tries a new one with a dry
+//! run. `selection` decides whether a reconcile applies that template or an earlier one.
 //! `stored_template` deals with what other clients and webhooks do to the leaders' template.
 //! [`history`] serves `kubectl lws rollout history` and `undo`, and takes no part in a reconcile.
 

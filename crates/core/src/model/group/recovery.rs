@@ -11,12 +11,13 @@ use lws_api::failure::FailurePolicy;
 use crate::model::{Lws, Members, Pod, state};
 
 /// The time for which a pod must be unready or unschedulable before a rollout gives up old groups
-/// because of it. Test: `retirement_exceeds_max_unavailable_once_pods_are_unschedulable_for_a_minute`.
+/// because of it.
+// Test: `retirement_exceeds_max_unavailable_once_pods_are_unschedulable_for_a_minute`.
 pub const ROLLOUT_TOLERANCE: SignedDuration = SignedDuration::from_secs(60);
 
 /// Returns the time until which an eviction treats a group as newly unready. That lasts for
 /// `unreadyDeadlineSeconds`, but at most for its default, because drains have time limits.
-/// Test: `newly_unready_group_is_kept_until_its_deadline`.
+// Test: `newly_unready_group_is_kept_until_its_deadline`.
 pub fn eviction_deadline(lws: &Lws, group: &Members) -> Option<Timestamp> {
     if !state::was_ready(&group.leader.meta) {
         return None;
@@ -33,7 +34,7 @@ pub fn eviction_deadline(lws: &Lws, group: &Members) -> Option<Timestamp> {
 ///
 /// A set without policies does not record whether a group was ready. So a group that has been
 /// unready since its first minute counts as still loading.
-/// Test: `old_group_keeps_its_nodes_during_its_first_unready_minute`.
+// Test: `old_group_keeps_its_nodes_during_its_first_unready_minute`.
 pub fn rollout_deadline(leader: &Pod, workers: &[Arc<Pod>]) -> Option<Timestamp> {
     let since = last_ready(leader, workers)?;
     if since.duration_since(leader.meta.creation_timestamp?) < ROLLOUT_TOLERANCE {

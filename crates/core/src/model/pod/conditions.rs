@@ -11,7 +11,8 @@ pub(crate) const DISRUPTION_TARGET: &str = "DisruptionTarget";
 /// The condition that Kueue sets instead.
 pub(crate) const TERMINATION_TARGET: &str = "TerminationTarget";
 /// Kueue's reason for a group that has not become ready in time. That is a failed start, and all
-/// its other reasons are disruptions. Test: `only_a_timeout_of_kueue_is_no_disruption`.
+/// its other reasons are disruptions.
+// Test: `only_a_timeout_of_kueue_is_no_disruption`.
 pub(crate) const KUEUE_TIMEOUT: &str = "WorkloadEvictedDueToPodsReadyTimeout";
 
 /// The reason of the `DisruptionTarget` condition that the Eviction API sets.

@@ -71,8 +71,8 @@ pub(crate) fn failed_start_of(pod: &Pod, lws: &Lws, reason: &str) -> NodeFailure
     }
 }
 
-/// Describes a failed start that showed in `failed`, and that the node of any of the `pods` can have
-/// caused. A very large group keeps the node of `failed`, and as many others as fit.
+/// Describes a failed start that showed in `failed`, and that the node of any of the `pods` can
+/// have caused. A very large group keeps the node of `failed`, and as many others as fit.
 pub(crate) fn failed_start_among(
     pods: &[&Pod],
     failed: &Pod,
@@ -92,10 +92,10 @@ pub(crate) fn failed_start_among(
     }
 }
 
-/// Describes a deadline that the `pods` of a group have missed. It counts against the nodes of those
-/// that have not started, if others have, and against all nodes if every pod runs. If none has
-/// started, the cause is rather an image or a volume.
-/// Test: `missed_deadline_counts_against_the_nodes_that_can_have_caused_it`.
+/// Describes a deadline that the `pods` of a group have missed. It counts against the nodes of
+/// those that have not started, if others have, and against all nodes if every pod runs. If none
+/// has started, the cause is rather an image or a volume.
+// Test: `missed_deadline_counts_against_the_nodes_that_can_have_caused_it`.
 pub(crate) fn missed_deadline(
     pods: &[&Pod],
     late: &Pod,

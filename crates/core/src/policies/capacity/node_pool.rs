@@ -101,7 +101,7 @@ impl NodePools {
 
 /// Returns the members of `set` that are on lost nodes. A terminating pod does not count: it stays
 /// until its node returns, and no longer serves.
-/// Test: `terminating_or_foreign_pod_on_another_lost_node_does_not_hold_a_group_back`.
+// Test: `terminating_or_foreign_pod_on_another_lost_node_does_not_hold_a_group_back`.
 fn lost_pods<'a>(set: &'a Lws, cache: &'a Cache) -> impl Iterator<Item = &'a Pod> {
     cache
         .pods_on_lost_nodes(set.key())
@@ -120,9 +120,9 @@ pub(crate) fn has_explicit_delay(lws: &Lws) -> bool {
 /// Returns whether a group that competes for the nodes of `lws` is unschedulable.
 ///
 /// Recoveries must not wait for each other. So once another group has left a lost node, only the
-/// groups that were unschedulable before the loss count. Tests:
-/// `group_stays_while_a_peer_is_unschedulable_unless_that_may_be_a_recovery`,
-/// `group_stays_for_another_role_only_if_that_needs_the_same_nodes`.
+/// groups that were unschedulable before the loss count.
+// Tests:
+// `group_stays_while_a_peer_is_unschedulable_unless_that_may_be_a_recovery`, `group_stays_for_another_role_only_if_that_needs_the_same_nodes`.
 fn is_full(lws: &Lws, cache: &Cache) -> bool {
     let first_loss = lost_pods(lws, cache)
         .filter_map(|pod| cache.lost_node_of(pod)?.lost_since())
@@ -150,8 +150,8 @@ fn is_full(lws: &Lws, cache: &Cache) -> bool {
 type NodesByName<'a> = BTreeMap<&'a str, &'a Node>;
 
 /// Assesses the pool of a template whose pods are on the `lost` nodes. `is_one_node` says whether
-/// the whole scope has lost only one node, which is no sign of a shared cause. Test:
-/// `group_leaves_its_lost_nodes_only_if_it_has_somewhere_to_go`.
+/// the whole scope has lost only one node, which is no sign of a shared cause.
+// Test: `group_leaves_its_lost_nodes_only_if_it_has_somewhere_to_go`.
 fn assess(
     template: &PodTemplate,
     lost: &NodesByName<'_>,

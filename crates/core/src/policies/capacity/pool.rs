@@ -20,7 +20,7 @@ pub struct Pool {
     /// The kinds of [devices] that the template requests.
     resources: BTreeSet<String>,
     /// The template's selector and affinity, which still tell pools apart that have no node yet.
-    /// Test: `pools_compete_if_they_share_a_node_and_a_resource`.
+    // Test: `pools_compete_if_they_share_a_node_and_a_resource`.
     constraints: [Option<Value>; 2],
 }
 
@@ -64,7 +64,8 @@ impl Pool {
 
     /// Returns whether the pods of two pools *compete*: they can use the same node, and ask for the
     /// same kind of device or both for none. Pending GPU engines, for example, say nothing about
-    /// the room for a router. Test: `pools_compete_if_they_share_a_node_and_a_resource`.
+    /// the room for a router.
+    // Test: `pools_compete_if_they_share_a_node_and_a_resource`.
     pub fn competes_with(&self, other: &Self) -> bool {
         let shares_resource =
             self.resources == other.resources || !self.resources.is_disjoint(&other.resources);

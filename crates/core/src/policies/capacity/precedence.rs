@@ -17,7 +17,7 @@ use crate::model::{BlockedContainer, ContainerFault, IgnoredContainers, Lws, Mem
 /// Returns whether an unready group *cannot serve*: a container cannot start, or its revision has
 /// never worked, and is failing or has run out of room or time. That includes the room for another
 /// role. Otherwise, a group that is loading may serve soon.
-/// Test: `only_a_group_that_cannot_start_or_has_never_worked_cannot_serve`.
+// Test: `only_a_group_that_cannot_start_or_has_never_worked_cannot_serve`.
 pub fn cannot_serve(group: &Members, lws: &Lws, cache: &Cache) -> bool {
     let is_crash = |it: &BlockedContainer| matches!(it.fault, ContainerFault::Crash(_));
     let mut blocked = group
@@ -45,8 +45,8 @@ pub fn cannot_serve(group: &Members, lws: &Lws, cache: &Cache) -> bool {
 /// Returns whether another role of the same slice and revision has room for none of its groups.
 ///
 /// For example, a pending new prefill takes the nodes of a crashed old one, and the new decode
-/// stays pending. Neither revision has all its roles until the new prefill gives way. Test:
-/// `loading_group_yields_while_another_role_of_its_revision_has_no_room`.
+/// stays pending. Neither revision has all its roles until the new prefill gives way.
+// Test: `loading_group_yields_while_another_role_of_its_revision_has_no_room`.
 fn needs_role_without_capacity(lws: &Lws, cache: &Cache) -> bool {
     roles(lws, cache)
         .filter(|role| role.key() != lws.key())
@@ -123,7 +123,7 @@ pub struct CapacityDemand {
     /// The pools of their unschedulable pods.
     pools: Vec<Pool>,
     /// A ResourceQuota rejects a pod, so every pod of the namespace has some of the room.
-    /// Test: `every_idle_group_occupies_room_while_a_quota_is_exceeded`.
+    // Test: `every_idle_group_occupies_room_while_a_quota_is_exceeded`.
     quota: bool,
 }
 

@@ -35,7 +35,7 @@ pub struct Shortage {
 impl Shortage {
     /// Returns the shortage of a group of `lws`, or `None` if it lacks no room. A group whose
     /// leader is terminating asks for none.
-    /// Test: `group_whose_leader_is_terminating_lacks_no_room`.
+    // Test: `group_whose_leader_is_terminating_lacks_no_room`.
     pub fn of(members: &Members, lws: &Lws, cache: &Cache) -> Option<Self> {
         if members.leader.meta.is_terminating() {
             return None;
@@ -69,7 +69,8 @@ impl Shortage {
         })
     }
 
-    /// Returns whether `lack` is among the reasons. Test: `shortage_says_what_a_group_lacks`.
+    /// Returns whether `lack` is among the reasons.
+    // Test: `shortage_says_what_a_group_lacks`.
     pub fn lacks(&self, lack: Lack) -> bool {
         self.lacks.contains(&lack)
     }
@@ -77,7 +78,7 @@ impl Shortage {
     /// Returns whether the group is *confined*: its bound pods restrict the nodes for its other
     /// pods, so a new group could use nodes that this one cannot. A group without a bound pod has
     /// the same choice of nodes as a new one.
-    /// Test: `no_group_waits_for_one_whose_bound_pods_keep_it_from_free_room`.
+    // Test: `no_group_waits_for_one_whose_bound_pods_keep_it_from_free_room`.
     pub fn is_confined(&self) -> bool {
         let leader = &self.members.leader;
         // Exclusive placement ties the workers by a node selector, which the scheduler checks
@@ -93,8 +94,8 @@ impl Shortage {
 ///
 /// The set reports the quota for all its groups. One without a worker StatefulSet has not asked for
 /// workers, so none was rejected.
-/// Tests: `group_lacks_quota_only_if_it_has_asked_for_a_worker_that_is_missing`,
-/// `only_a_reported_wait_for_the_claim_of_a_template_is_a_lack_of_quota`.
+// Tests:
+// `group_lacks_quota_only_if_it_has_asked_for_a_worker_that_is_missing`, `only_a_reported_wait_for_the_claim_of_a_template_is_a_lack_of_quota`.
 fn over_quota_since(group: &Members, lws: &Lws, cache: &Cache) -> Option<Timestamp> {
     let reported = lws.over_quota_since()?;
     let worker_sts = cache.worker_sts_of(&group.leader);

@@ -42,7 +42,8 @@ pub fn protects_old_groups(lws: &Lws) -> bool {
 /// or stalled: the revision that has served last, unless that is failing too.
 ///
 /// Once its template is in use again, it gets a minute to recover, so that one failed pull of a
-/// spare ends no move. Test: `spare_fails_one_pull_beside_a_mistyped_tag`.
+/// spare ends no move.
+// Test: `spare_fails_one_pull_beside_a_mistyped_tag`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct StableRevision {
     /// The key of that revision.
@@ -216,7 +217,8 @@ pub fn old_group_lacks_capacity_at(lws: &Lws, cache: &Cache) -> Option<Timestamp
     times.into_iter().min()
 }
 
-/// Returns whether the child `new` may be the [fix](was_applied_after_failure) of the child `old`, or its undo.
+/// Returns whether the child `new` may be the [fix](was_applied_after_failure) of the child `old`,
+/// or its undo.
 pub fn follows_failure_of(new: &Lws, old: &Lws) -> bool {
     let (applied, since) = (new.meta.creation_timestamp, old.role_failing_since());
     was_applied_after_failure(applied, since)
@@ -238,7 +240,7 @@ pub fn has_unusable_role(child: &Lws, cache: &Cache) -> bool {
 
 /// Returns whether a role of the stable revision went down during the rollout, and `group` has got
 /// its nodes since. If every other new role has worked, the group is about to end that outage.
-/// Test: `old_role_crashes_twice_beside_a_hang_on_a_full_pool`.
+// Test: `old_role_crashes_twice_beside_a_hang_on_a_full_pool`.
 pub(super) fn took_nodes_of_old_role(group: &Members, child: &Lws, cache: &Cache) -> bool {
     let pending = child.meta.creation_timestamp..=group.placed_at();
     let went_down = |old: &Lws| {

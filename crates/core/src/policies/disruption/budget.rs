@@ -181,9 +181,9 @@ impl DisruptionBudgets {
     ///
     /// Orphans and leftovers are checked first, because they also select the pods and would be
     /// mistaken for a user's budget. If users' budgets select every pod, they take precedence over
-    /// the owned budget, which is then deleted. Tests:
-    /// `repairs_only_its_own_pdb_and_adopts_only_an_orphan`,
-    /// `own_pdb_is_deleted_if_a_users_pdb_selects_all_pods`.
+    /// the owned budget, which is then deleted.
+    // Tests: `repairs_only_its_own_pdb_and_adopts_only_an_orphan`,
+    // `own_pdb_is_deleted_if_a_users_pdb_selects_all_pods`.
     fn coverage<'a>(&'a self, name: &str, scope: &'a Scope) -> Coverage<'a> {
         let same_name = self.others.iter().find(|pdb| *pdb.meta.key.name == *name);
         if let Some(pdb) = same_name {
@@ -262,8 +262,8 @@ impl DisruptionBudgets {
     }
 
     /// Returns the budgets that this controller created. Another controller may give its own budget
-    /// the same owner, so this checks the name and a label. Test:
-    /// `only_a_pdb_that_the_controller_created_is_deleted_with_the_policy`.
+    /// the same owner, so this checks the name and a label.
+    // Test: `only_a_pdb_that_the_controller_created_is_deleted_with_the_policy`.
     fn managed(&self) -> impl Iterator<Item = &Pdb> {
         let name_label = match self.owner_kind {
             Kind::DisaggregatedSet => ds_label::NAME,

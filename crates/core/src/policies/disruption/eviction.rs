@@ -67,7 +67,7 @@ impl EvictionRequest {
 
     /// Returns whether the request for `pod` shortens a grace period of its `group`, which suggests
     /// that the node is about to go. Cluster Autoscaler only repeats the pod's own grace period.
-    /// Test: `eviction_of_a_worker_marks_the_leader_and_waits_unless_it_is_urgent_or_a_dry_run`.
+    // Test: `eviction_of_a_worker_marks_the_leader_and_waits_unless_it_is_urgent_or_a_dry_run`.
     fn is_urgent(&self, pod: &Pod, group: &Members) -> bool {
         let longest = group.pods().map(|it| it.grace_period_seconds).max();
         self.overrides_grace_period(pod) && self.grace_period_seconds < longest.map(i64::from)
@@ -409,8 +409,8 @@ pub fn is_new(pod: &Meta, now: Timestamp) -> bool {
         .is_some_and(|created| now.duration_since(created) < NEW_POD_AGE)
 }
 
-/// Decides the eviction of a pod that an exhausted group retains, with or without a policy. Test:
-/// `retained_pod_counts_as_gone_once_it_has_exited`.
+/// Decides the eviction of a pod that an exhausted group retains, with or without a policy.
+// Test: `retained_pod_counts_as_gone_once_it_has_exited`.
 fn decide_retained(pod: &Arc<Pod>, cache: &Cache, now: Timestamp) -> Option<EvictionDecision> {
     if !pod.meta.has_finalizer(EXHAUSTED_FINALIZER) {
         return None;
@@ -430,8 +430,8 @@ fn decide_retained(pod: &Arc<Pod>, cache: &Cache, now: Timestamp) -> Option<Evic
 }
 
 /// Returns whether the budget of `lws` may allow a disruption only because it selects a new worker
-/// of a group that is still starting. The controller's next update corrects that. Test:
-/// `eviction_waits_while_an_open_budget_selects_a_new_worker_of_a_starting_group`.
+/// of a group that is still starting. The controller's next update corrects that.
+// Test: `eviction_waits_while_an_open_budget_selects_a_new_worker_of_a_starting_group`.
 fn has_unreserved_worker(lws: &Lws, cache: &Cache, now: Timestamp) -> bool {
     let ds = lws.meta.controller_of_kind(Kind::DisaggregatedSet);
     let selectors: Vec<_> = cache
@@ -457,7 +457,7 @@ fn has_unreserved_worker(lws: &Lws, cache: &Cache, now: Timestamp) -> bool {
 
 /// Returns whether the node is being drained of a pod that was created at `created`. A pod that is
 /// younger than the drain's taint tolerates it, and would return to the node after each eviction.
-/// Test: `node_drain_applies_only_to_pods_that_are_older_than_its_taint`.
+// Test: `node_drain_applies_only_to_pods_that_are_older_than_its_taint`.
 pub fn is_draining(node: &NodeSpec, created: Timestamp) -> bool {
     let mut taints = node.taints.iter().flatten();
     match taints.find(|taint| DRAIN_TAINTS.contains(&taint.key.as_str())) {
@@ -493,8 +493,8 @@ fn protected_lws<'a>(key: &ObjectKey, cache: &'a Cache) -> Option<&'a Lws> {
 }
 
 /// Returns whether `pod` is named like a leader or worker of a [`protected_lws`] with
-/// `groupIdentity: Ordinal`. Only such a name can return with a replacement. Test:
-/// `uncached_pod_is_read_only_if_its_name_can_return`.
+/// `groupIdentity: Ordinal`. Only such a name can return with a replacement.
+// Test: `uncached_pod_is_read_only_if_its_name_can_return`.
 fn has_member_name(pod: &ObjectKey, cache: &Cache) -> bool {
     let parents = std::iter::successors(parse_ordinal(&pod.name), |(parent, _)| {
         parse_ordinal(parent)
@@ -553,8 +553,8 @@ fn leader_of<'a>(
     }
 }
 
-/// Waits for a terminating pod until it is [overdue](Pod::overdue_at). It may never go. Test:
-/// `terminating_worker_does_not_evict_its_leader`.
+/// Waits for a terminating pod until it is [overdue](Pod::overdue_at). It may never go.
+// Test: `terminating_worker_does_not_evict_its_leader`.
 fn wait_for(pod: &Pod, now: Timestamp) -> EvictionDecision {
     match pod.overdue_at() {
         Some(overdue_at) if now >= overdue_at => EvictionDecision::Allow,

@@ -22,7 +22,7 @@ struct Limit {
 
 impl Limit {
     /// Returns `None` without a valid policy.
-    /// Test: `limit_of_a_role_follows_its_current_policy_and_desired_groups`.
+    // Test: `limit_of_a_role_follows_its_current_policy_and_desired_groups`.
     fn of(lws: &Lws, cache: &Cache) -> Option<Self> {
         let RoleScope { role, mut sets } = RoleScope::of(lws, cache);
         // The budget does not count the groups of a deleted child either.
@@ -46,8 +46,8 @@ impl Limit {
     }
 }
 
-/// Returns whether a group is serving, and its `disruptionPolicy` lets it go sooner or later. Test:
-/// `group_is_deleted_without_a_policy_or_if_its_budget_can_never_open`.
+/// Returns whether a group is serving, and its `disruptionPolicy` lets it go sooner or later.
+// Test: `group_is_deleted_without_a_policy_or_if_its_budget_can_never_open`.
 pub(crate) fn is_evictable(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
     lws.spec.disruption_policy.is_some()
         && is_serving(lws, leader, cache)
@@ -73,7 +73,7 @@ pub(super) fn is_serving(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
 
 /// Returns the time until which a group that is not serving is [newly unready](recovery), and so
 /// counts as serving for its own eviction. Returns `None` if more is wrong than its readiness.
-/// Test: `unready_group_that_will_not_recover_is_evicted_at_once`.
+// Test: `unready_group_that_will_not_recover_is_evicted_at_once`.
 pub(super) fn newly_unready_until(lws: &Lws, group: &Members, cache: &Cache) -> Option<Timestamp> {
     let deadline = recovery::eviction_deadline(lws, group)?;
     let is_running = |pod: &Pod| {
@@ -106,8 +106,8 @@ pub(super) fn is_drained(group: &Members, cache: &Cache) -> bool {
 }
 
 /// Returns whether a worker was replaced while no manager was watching. The group controller evicts
-/// such a group, which may be ready but is unlikely to work. Test:
-/// `group_with_a_replaced_worker_does_not_wait`.
+/// such a group, which may be ready but is unlikely to work.
+// Test: `group_with_a_replaced_worker_does_not_wait`.
 pub(super) fn has_replaced_worker(group: &Members) -> bool {
     let workers: Vec<&Pod> = group.workers.iter().map(Arc::as_ref).collect();
     state::WorkerRecord::read(&group.leader.meta)
@@ -182,8 +182,8 @@ pub(super) enum SliceLoss {
 }
 
 impl SliceLoss {
-    /// Returns the effect of evicting the group of `leader`. Test:
-    /// `last_slice_that_serves_is_kept_while_another_is_on_its_way_back`.
+    /// Returns the effect of evicting the group of `leader`.
+    // Test: `last_slice_that_serves_is_kept_while_another_is_on_its_way_back`.
     pub fn of(lws: &Lws, leader: &Arc<Pod>, cache: &Cache, now: Timestamp) -> Self {
         let mut slices: BTreeMap<_, Vec<&Lws>> = BTreeMap::new();
         for child in cache.peers_of(lws) {

@@ -66,9 +66,9 @@ impl Slices {
         Self { limit, slices }
     }
 
-    /// Returns the leaders of the groups that the budget releases. Tests:
-    /// `budget_releases_the_cordoned_groups_of_one_stranded_slice_at_a_time`,
-    /// `failed_probe_releases_no_group`, `hung_group_is_released_at_its_deadline`.
+    /// Returns the leaders of the groups that the budget releases.
+    // Tests:
+    // `budget_releases_the_cordoned_groups_of_one_stranded_slice_at_a_time`, `failed_probe_releases_no_group`, `hung_group_is_released_at_its_deadline`.
     pub fn released(&self, now: Timestamp) -> Vec<&Arc<Pod>> {
         let mut down = count(self.slices.iter().filter(|it| it.serving != Serving::Yes));
         let mut released = Vec::new();
@@ -136,9 +136,9 @@ impl Slice {
 }
 
 /// Returns whether the desired groups of `set` serve, or `Yes` unless it is tied to a domain and
-/// has a group without a node. While they serve, that group is a spare, and strands nothing. Tests:
-/// `groups_of_a_leader_worker_set_are_released_only_if_they_attract_each_other`,
-/// `unschedulable_spare_releases_no_group`.
+/// has a group without a node. While they serve, that group is a spare, and strands nothing.
+// Tests:
+// `groups_of_a_leader_worker_set_are_released_only_if_they_attract_each_other`, `unschedulable_spare_releases_no_group`.
 fn tied_groups(set: &Lws, cache: &Cache) -> Serving {
     if lacks(set, Lack::Nodes, cache) && ties_groups(set) {
         Serving::of_at_least(set.spec.replicas(), set, cache)

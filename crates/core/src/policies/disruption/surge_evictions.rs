@@ -28,7 +28,8 @@ use crate::policies::capacity::{self, Shortages, StableRevision, has_unusable_ro
 use crate::status::conditions::{STALLED, UPDATE_IN_PROGRESS, find_true};
 
 /// A mark outlasts the wait by at least this time, so that a retry finds the wait over. Clients
-/// retry within 10 s. Test: `mark_of_a_short_wait_lasts_until_the_next_retry`.
+/// retry within 10 s.
+// Test: `mark_of_a_short_wait_lasts_until_the_next_retry`.
 const MIN_EXPIRY_DELAY: SignedDuration = SignedDuration::from_secs(15);
 
 /// The state of the moves of one LeaderWorkerSet. It has no groups unless the set uses moves.
@@ -37,7 +38,8 @@ pub struct SurgeEvictions {
     /// `waitForReplacementSeconds`, or zero without that field.
     pub(crate) wait: SignedDuration,
     /// The set [needs its user](needs_user), so no eviction begins to wait. A wait that has begun
-    /// continues. Test: `pause_does_not_end_a_wait_that_has_begun`.
+    /// continues.
+    // Test: `pause_does_not_end_a_wait_that_has_begun`.
     pub(crate) needs_user: bool,
     /// The set or its DisaggregatedSet has a rollout, whose limits leave no room for a spare.
     pub(crate) is_rolling: bool,
@@ -241,8 +243,8 @@ impl SurgeEvictions {
 
     /// Returns a later time for the mark of `leader`, if that nears its expiry. With the new time,
     /// the wait has just ended. Without a renewal, a drain that a budget blocks would lose its
-    /// spare, and wait again. Test:
-    /// `eviction_of_a_worker_marks_the_leader_and_waits_unless_it_is_urgent_or_a_dry_run`.
+    /// spare, and wait again.
+    // Test: `eviction_of_a_worker_marks_the_leader_and_waits_unless_it_is_urgent_or_a_dry_run`.
     pub(crate) fn renewal(&self, leader: &Pod, now: Timestamp) -> Option<Timestamp> {
         let renewed = now.checked_sub(self.wait).ok()?;
         let elapsed = renewed.duration_since(state::eviction_requested_at(&leader.meta)?);
@@ -255,7 +257,8 @@ impl SurgeEvictions {
         groups.filter(move |group| self.time_left(group, now).is_some())
     }
 
-    /// Counts the indexes that [cannot return](EvictionCandidate::cannot_return_at), and get a spare.
+    /// Counts the indexes that [cannot return](EvictionCandidate::cannot_return_at), and get a
+    /// spare.
     pub(crate) fn lost_indexes(&self, now: Timestamp) -> u32 {
         if self.wait.is_zero() || self.needs_user {
             return 0;
@@ -276,8 +279,8 @@ impl SurgeEvictions {
         self.groups.iter().filter(move |it| it.is_available(now))
     }
 
-    /// Returns the stage of the group of `leader`, or `None` if its eviction never waits. Test:
-    /// `group_waits_until_it_has_a_spare_of_its_own_or_the_wait_is_over`.
+    /// Returns the stage of the group of `leader`, or `None` if its eviction never waits.
+    // Test: `group_waits_until_it_has_a_spare_of_its_own_or_the_wait_is_over`.
     pub(crate) fn stage(&self, leader: &Pod, now: Timestamp) -> Option<SurgeEvictionStage> {
         let is_requested = |group: &EvictionCandidate| group.leader.meta.uid == leader.meta.uid;
         let group = self.groups.iter().find(|group| is_requested(group))?;
@@ -315,8 +318,8 @@ impl SurgeEvictions {
         ))
     }
 
-    /// Returns what the spare has asked for in vain, as a word for a message. Test:
-    /// `refusal_says_that_the_spare_has_no_nodes`.
+    /// Returns what the spare has asked for in vain, as a word for a message.
+    // Test: `refusal_says_that_the_spare_has_no_nodes`.
     pub(crate) fn surge_group_lacks(&self) -> Option<&'static str> {
         let settled = count(self.groups.iter().filter(|group| group.is_settled));
         if self.eviction_surge == 0 || self.lacks_nodes || settled > self.desired {
@@ -349,15 +352,16 @@ impl SurgeEvictions {
 }
 
 /// Returns whether an evicted group cannot finish terminating, because one of its nodes is lost. A
-/// move that waited until it is gone would not end. Test: `move_ends_if_the_drained_node_is_lost`.
+/// move that waited until it is gone would not end.
+// Test: `move_ends_if_the_drained_node_is_lost`.
 fn is_leaving_lost_node(group: &Members, cache: &Cache) -> bool {
     group.leader.meta.is_terminating() && group.pods().any(|pod| cache.lost_node_of(pod).is_some())
 }
 
 /// Returns another role that competes with `lws`, and in which more groups lack room than its
 /// budget lets a drain evict, as after a scale-up. They would take the nodes of an evicted group
-/// for good. Within one role, they use up the budget instead. Test:
-/// `drain_gives_no_nodes_to_the_scale_up_of_another_role`.
+/// for good. Within one role, they use up the budget instead.
+// Test: `drain_gives_no_nodes_to_the_scale_up_of_another_role`.
 fn overcommitted_role(lws: &Lws, cache: &Cache) -> Option<Box<str>> {
     let mut waiting: BTreeMap<&str, u32> = BTreeMap::new();
     for peer in competing_peers(lws, cache) {
@@ -473,8 +477,8 @@ fn is_rolling(
 }
 
 /// Returns whether no replacement is expected until the user acts, so that waiting would not help.
-/// Tests: `no_group_waits_without_the_field_or_in_a_set_that_needs_its_user`,
-/// `no_group_waits_in_a_stopped_rollout_of_its_disaggregated_set`.
+// Tests:
+// `no_group_waits_without_the_field_or_in_a_set_that_needs_its_user`, `no_group_waits_in_a_stopped_rollout_of_its_disaggregated_set`.
 fn needs_user(lws: &Lws, is_rolling: bool, cache: &Cache) -> bool {
     let ds = RoleScope::of(lws, cache).role.map(|(ds, _)| ds);
     let is_ds_stopped = ds.is_some_and(|ds| {

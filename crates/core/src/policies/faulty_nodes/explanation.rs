@@ -12,7 +12,8 @@ const NAMED_NODES: usize = 8;
 /// Explains why new pods avoid the nodes `avoided`, in sentences that start in lower case.
 ///
 /// A node that Kubernetes has named gets a text of its own. The others share one, which accuses
-/// none of them. Test: `explanation_tells_this_node_from_one_of_these_nodes`.
+/// none of them.
+// Test: `explanation_tells_this_node_from_one_of_these_nodes`.
 pub fn explain_avoided_nodes(
     avoided: &[String],
     failures: &BTreeMap<String, NodeFailure>,

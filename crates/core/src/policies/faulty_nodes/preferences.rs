@@ -13,8 +13,9 @@ use crate::model::{Lws, Node};
 
 /// The weight of the term against all suspects, which is the highest that Kubernetes accepts.
 const AVOIDED_NODE_WEIGHT: i64 = 100;
-/// The weights of the terms against fewer and fewer of the worst suspects. kube-scheduler scales the
-/// best sum among the nodes that fit to 100, so each tier still outweighs a node's cached image.
+/// The weights of the terms against fewer and fewer of the worst suspects. kube-scheduler scales
+/// the best sum among the nodes that fit to 100, so each tier still outweighs a node's cached
+/// image.
 const WORSE_WEIGHTS: [i64; 3] = [20, 4, 1];
 /// The highest [`emphasis`], at which the first of those weights reaches 100.
 const MAX_EMPHASIS: i64 = 5;
@@ -72,9 +73,10 @@ fn risks_a_small_rack(lws: &Lws) -> bool {
         || (lws.spec.group_topology().is_some() && lws.spec.scheduling_deadline().is_none())
 }
 
-/// Returns the factor for the weights against suspects. kube-scheduler gives a cached image half the
-/// score of the best node preference. So a suspect that meets the pod's `own` terms wins, unless
-/// ours weigh more than twice as much. Test: `terms_against_suspects_outweigh_heavy_own_terms`.
+/// Returns the factor for the weights against suspects. kube-scheduler gives a cached image half
+/// the score of the best node preference. So a suspect that meets the pod's `own` terms wins,
+/// unless ours weigh more than twice as much.
+// Test: `terms_against_suspects_outweigh_heavy_own_terms`.
 fn emphasis(own: &[Value]) -> i64 {
     let sum: i64 = own.iter().map(weight).sum();
     (1 + 2 * sum / AVOIDED_NODE_WEIGHT).min(MAX_EMPHASIS)

@@ -19,8 +19,9 @@ pub(crate) struct NodeRanking<'a>(Vec<(&'a str, FailureScore)>);
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct FailureScore {
     /// The failed starts since the last failure of a ready group. An earlier outage of the model
-    /// store can have left many on healthy nodes, which would keep the group on a node that has just
-    /// broken. Test: `failed_starts_of_an_earlier_incident_only_break_ties`.
+    /// store can have left many on healthy nodes, which would keep the group on a node that has
+    /// just broken.
+    // Test: `failed_starts_of_an_earlier_incident_only_break_ties`.
     current_starts: Tally,
     failed_starts: Tally,
     /// The crashes and hangs of groups that had been ready.
@@ -45,7 +46,8 @@ impl<'a> NodeRanking<'a> {
     /// Returns the suspects for a pod of `revision`, or with `None` those for any pod.
     ///
     /// A bad image fails everywhere, so the failures of a revision that has never worked steer only
-    /// that revision. Test: `revision_that_has_never_worked_steers_only_itself`.
+    /// that revision.
+    // Test: `revision_that_has_never_worked_steers_only_itself`.
     pub fn of(log: &'a FailureLog, revision: Option<&str>, now: Timestamp) -> Self {
         let applies = |it: &&NodeFailure| {
             it.revision.is_empty() || revision.is_none_or(|revision| revision == it.revision)

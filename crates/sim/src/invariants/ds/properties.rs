@@ -169,8 +169,8 @@ pub fn roles_retire_in_proportion(step: &RolloutStep) -> Result<(), Violation> {
 }
 
 /// The new revision does not shrink during a rollout, unless a role was scaled down with
-/// `scaleDownDuringRollout: Immediate`. `ReleasingCapacity` withdraws only groups that were added to the
-/// old ones.
+/// `scaleDownDuringRollout: Immediate`. `ReleasingCapacity` withdraws only groups that were added
+/// to the old ones.
 pub fn scale_downs_are_deferred(step: &RolloutStep) -> Result<(), Violation> {
     for role in &step.roles {
         let new = step.new.groups(role).replicas;
@@ -206,7 +206,8 @@ fn size_in_place(step: &RolloutStep, role: &Role) -> i64 {
     old_sizes.max().unwrap_or(0).min(role.replicas)
 }
 
-/// Returns the size that `maxUnavailable` refers to. With `ReleasingCapacity`, a scale-up does not count.
+/// Returns the size that `maxUnavailable` refers to. With `ReleasingCapacity`, a scale-up does not
+/// count.
 fn protected_size(step: &RolloutStep, role: &Role) -> i64 {
     match size_in_place(step, role) {
         size @ 1.. if step.releases_capacity => size,

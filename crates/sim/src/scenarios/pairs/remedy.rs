@@ -11,8 +11,8 @@ use crate::scenarios::prelude::{Scenario, World, ensure, json};
 use crate::scenarios::published::MARGIN_SECONDS;
 use crate::world::simulate;
 
-/// The first role is down in both slices, and up to two more groups fit. The fix must either finish,
-/// or wait for the command.
+/// The first role is down in both slices, and up to two more groups fit. The fix must either
+/// finish, or wait for the command.
 pub fn in_two_slices() -> Scenario {
     Scenario::seeded("fix_of_a_dead_role_in_two_slices", [12, 36], |seed| {
         let (shape, annotation) = match seed / 2 % 2 {

@@ -23,8 +23,8 @@ pub fn scenarios() -> [Scenario; 2] {
     ]
 }
 
-/// Any 8 successive seeds cover both identities, a set with and without a second role, and groups of
-/// one and of two pods.
+/// Any 8 successive seeds cover both identities, a set with and without a second role, and groups
+/// of one and of two pods.
 fn scenario(name: &str, image: &'static str) -> Scenario {
     Scenario::seeded(name, [8, 24], move |seed| {
         let cell = Cell {

@@ -316,7 +316,8 @@ fn undefined_volume() -> Value {
     json!({"spec": {"containers": [{"name": "c", "image": "nginx:1.28", "volumeMounts": mounts}]}})
 }
 
-/// Waits for a `Stalled` condition and a warning, both `TemplateRejected` with `part` in the message.
+/// Waits for a `Stalled` condition and a warning, both `TemplateRejected` with `part` in the
+/// message.
 async fn wait_for_rejected(ctx: &TestContext, kind: Kind, name: &str, part: &str) -> Result<()> {
     ctx.wait_for(&format!("{name} is stalled by {part}"), |state| {
         let set = state.get(kind, name);

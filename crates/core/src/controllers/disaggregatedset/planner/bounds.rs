@@ -94,7 +94,7 @@ impl Bounds {
     }
 
     /// Gives up no more than one group, because a percentage was resolved against the new size.
-    /// Test: `only_old_group_makes_room_for_several_smaller_ones_if_the_limits_let_it_go`.
+    // Test: `only_old_group_makes_room_for_several_smaller_ones_if_the_limits_let_it_go`.
     fn base_floors_on_old_size(&mut self) {
         for row in &mut self.rows {
             if row.old_size > 0 && row.role.desired > row.old_size {
@@ -105,7 +105,7 @@ impl Bounds {
     }
 
     /// Lowers the floors of the selected roles by one group, but normally not to 0.
-    /// Test: `fallback_lowers_a_floor_to_zero_only_to_end_an_outage`.
+    // Test: `fallback_lowers_a_floor_to_zero_only_to_end_an_outage`.
     fn lower_floors(&mut self, is_selected: fn(&RoleBounds) -> bool) {
         let is_down = self.allows_outage && self.rows.iter().all(|row| row.total_serving == 0);
         for row in self.rows.iter_mut().filter(|row| is_selected(row)) {

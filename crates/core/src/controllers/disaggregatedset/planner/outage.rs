@@ -57,7 +57,8 @@ impl Outage {
 }
 
 /// Lists the roles that both the active revision and the target need. The limits of the others
-/// promise nothing about the old groups. Test: `added_and_removed_roles_do_not_prevent_an_outage`.
+/// promise nothing about the old groups.
+// Test: `added_and_removed_roles_do_not_prevent_an_outage`.
 fn kept_roles(rows: &[RoleBounds]) -> impl Iterator<Item = &RoleBounds> {
     rows.iter()
         .filter(|row| row.baseline > 0 && row.role.desired > 0)
@@ -91,7 +92,7 @@ pub(super) fn without_capacity(rollout: &SliceRollout, rows: &[RoleBounds]) -> b
 
 /// Checks whether the active revision is already down, and the target lacks only the roles that
 /// have failed there. Their old groups would otherwise keep the room that ends the outage.
-/// Test: `failed_role_is_replaced_once_the_target_lacks_nothing_else`.
+// Test: `failed_role_is_replaced_once_the_target_lacks_nothing_else`.
 fn lacks_only_failed_roles(rollout: &SliceRollout, rows: &[RoleBounds]) -> bool {
     let mut required = rows.iter().filter(|row| row.role.desired > 0);
     rows.iter().any(|row| has_failed(rollout, row))

@@ -3,7 +3,7 @@
 //!
 //! On its own, a removed role has a floor of 0 and an added role has no old groups to wait for, so
 //! the first would stop at once and the second start at full size.
-//! Test: `renaming_all_roles_takes_the_steps_of_a_template_change`.
+// Test: `renaming_all_roles_takes_the_steps_of_a_template_change`.
 
 use std::cmp::Reverse;
 use std::iter::zip;
@@ -66,8 +66,8 @@ impl Renames {
 ///
 /// The spec does not say which role replaces which. If only names change, this order pairs roles of
 /// the same size and `maxUnavailable`, which have the same floor.
-/// Tests: `renaming_all_roles_takes_the_steps_of_a_template_change`,
-/// `role_that_is_split_keeps_the_floor_of_the_largest_new_role`.
+// Tests: `renaming_all_roles_takes_the_steps_of_a_template_change`,
+// `role_that_is_split_keeps_the_floor_of_the_largest_new_role`.
 fn pairs(roles: &[RoleState], revision: &[ReplicaCounts]) -> Vec<(usize, usize)> {
     let (mut removed, mut added) = (Vec::new(), Vec::new());
     for (index, (role, old)) in zip(roles, revision).enumerate() {

@@ -64,20 +64,20 @@ pub(super) fn lowest_safe(bounds: &Bounds) -> Vec<u64> {
 
 /// Returns the serving groups that a role must keep over all revisions: its floor, or what it has
 /// if that is less. The second case lets a rollout replace a revision that is already broken.
-/// Test: `unready_groups_can_be_retired`.
+// Test: `unready_groups_can_be_retired`.
 fn required_serving(row: &RoleBounds) -> u64 {
     row.floor.min(row.total_serving)
 }
 
 /// Returns the ready groups that a role must keep, even in revisions that do not serve. They can
 /// take minutes to start, and serve again as soon as the missing role recovers.
-/// Test: `ready_old_groups_count_even_if_another_role_of_their_revision_has_no_groups`.
+// Test: `ready_old_groups_count_even_if_another_role_of_their_revision_has_no_groups`.
 fn required_ready(row: &RoleBounds) -> u64 {
     row.floor.min(row.total_ready)
 }
 
 /// Returns the lowest count at which a role has its floor of Ready leaders, or loses none.
-/// Test: `old_groups_with_a_ready_leader_are_retired_only_down_to_the_floor`.
+// Test: `old_groups_with_a_ready_leader_are_retired_only_down_to_the_floor`.
 fn lowest_with_leader_only_ready(row: &RoleBounds) -> u64 {
     if row.retiring.leader_only_ready.count == 0 {
         return 0;
@@ -96,7 +96,7 @@ fn lowest_with_leader_only_ready(row: &RoleBounds) -> u64 {
 /// The StatefulSet or ReplicaSet picks the groups to remove. Beyond the unready tail, assume that
 /// each is ready. To leave 2 ready groups of 3 replicas with 2 ready, the count is therefore 2 if
 /// the unready group has the highest ordinal, and 3 otherwise.
-/// Test: `role_below_its_floor_retires_only_its_unready_tail_and_only_in_a_rollback`.
+// Test: `role_below_its_floor_retires_only_its_unready_tail_and_only_in_a_rollback`.
 fn min_replicas(retiring: ReplicaCounts, ready: u64, needed: u64) -> u64 {
     if needed == 0 {
         return 0;
@@ -116,8 +116,9 @@ enum UnreadyOldGroups {
 ///
 /// Retiring an unready group costs nothing at that moment, but old revisions never grow again. A
 /// stalled rollout would therefore lose a group for good with every crash, eviction or failed
-/// probe. Tests: `unready_old_groups_are_kept_while_new_groups_are_unavailable`,
-/// `unready_old_groups_make_way_for_a_target_that_has_worked`.
+/// probe.
+// Tests: `unready_old_groups_are_kept_while_new_groups_are_unavailable`,
+// `unready_old_groups_make_way_for_a_target_that_has_worked`.
 fn unready_old_groups(rollout: &SliceRollout, bounds: &Bounds) -> UnreadyOldGroups {
     let roles = &rollout.roles;
     if !roles.iter().any(|role| role.is_starting()) {
@@ -151,7 +152,7 @@ fn unready_old_groups(rollout: &SliceRollout, bounds: &Bounds) -> UnreadyOldGrou
 ///
 /// The target does not grow meanwhile. Once it is starting, [unready groups](unready_old_groups)
 /// are kept, and a fix on a full cluster would never get their room.
-/// Test: `first_step_waits_for_a_role_that_has_just_become_unready`.
+// Test: `first_step_waits_for_a_role_that_has_just_become_unready`.
 pub(super) fn awaits_recovery(rollout: &SliceRollout) -> bool {
     if !rollout.has_newly_unready_group || rollout.target_serves() {
         return false;
@@ -170,7 +171,7 @@ pub(super) fn awaits_recovery(rollout: &SliceRollout) -> bool {
 }
 
 /// Keeps the replicas that each role needs for its floor, whether or not they are ready.
-/// Test: `target_that_does_not_serve_replaces_old_groups_only_if_they_can_never_serve_again`.
+// Test: `target_that_does_not_serve_replaces_old_groups_only_if_they_can_never_serve_again`.
 fn keep_unready(bounds: &Bounds, counts: &mut [u64]) {
     let is_complete = bounds
         .rows
@@ -190,7 +191,7 @@ fn keep_unready(bounds: &Bounds, counts: &mut [u64]) {
 }
 
 /// Keeps each role from retiring far ahead of the others, except for its excess.
-/// Test: `role_above_its_ceiling_retires_ahead_only_if_the_capacity_is_needed`.
+// Test: `role_above_its_ceiling_retires_ahead_only_if_the_capacity_is_needed`.
 fn keep_within_window(bounds: &Bounds, counts: &mut [u64]) {
     let window = window(bounds, counts);
     for (row, count) in zip(&bounds.rows, counts) {
@@ -217,7 +218,7 @@ pub(super) fn lowest_in_window(window: Option<Window>, row: &RoleBounds, exempt:
 
 /// Keeps one group of every required role until all roles can reach 0 together. Otherwise the
 /// remaining groups would occupy capacity without serving.
-/// Test: `roles_give_up_their_last_groups_together`.
+// Test: `roles_give_up_their_last_groups_together`.
 fn keep_complete(bounds: &Bounds, counts: &mut [u64]) {
     if bounds.allows_outage || counts.iter().all(|count| *count == 0) {
         return;
@@ -231,8 +232,8 @@ fn keep_complete(bounds: &Bounds, counts: &mut [u64]) {
 ///
 /// The requirement counts all ready groups, but only committed ones can meet it, so a group that
 /// the previous retirement is still removing cannot justify the next retirement.
-/// Tests: `terminating_groups_do_not_justify_a_retirement`,
-/// `uncommitted_target_groups_do_not_justify_a_retirement`.
+// Tests: `terminating_groups_do_not_justify_a_retirement`,
+// `uncommitted_target_groups_do_not_justify_a_retirement`.
 pub(super) fn is_safe(bounds: &Bounds, counts: &[u64]) -> bool {
     if zip(&bounds.rows, counts).any(|(row, count)| *count < lowest_with_leader_only_ready(row)) {
         return false;
@@ -265,7 +266,7 @@ fn keeps_serving(row: &RoleBounds, lost: u64, left: u64) -> bool {
 
 /// Returns the serving groups of the active revision at `counts`. All are 0 if a required role
 /// loses its last ready group.
-/// Test: `retirement_that_takes_the_last_ready_group_of_a_required_role_is_unsafe`.
+// Test: `retirement_that_takes_the_last_ready_group_of_a_required_role_is_unsafe`.
 fn serving_after(bounds: &Bounds, counts: &[u64]) -> Vec<u64> {
     let left = |row: &RoleBounds, count| {
         row.retiring_serving

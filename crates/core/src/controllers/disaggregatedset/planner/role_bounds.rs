@@ -172,7 +172,7 @@ fn add_old_revision(rows: &mut [RoleBounds], revision: &[ReplicaCounts], is_reti
 /// A role that shrinks from 8 to 4 groups already occupies the capacity for 8, so its ceiling is
 /// `8 + maxSurge`. The ceiling is `4 + maxSurge` only if that capacity must be freed during the
 /// rollout.
-/// Test: `ceiling_of_a_shrinking_role_is_based_on_its_old_size_unless_the_capacity_is_needed`.
+// Test: `ceiling_of_a_shrinking_role_is_based_on_its_old_size_unless_the_capacity_is_needed`.
 fn set_ceilings(rows: &mut [RoleBounds], policy: ScaleDownPolicy) {
     let is_immediate = policy == ScaleDownPolicy::Immediate;
     let some_role_grows = rows.iter().any(|row| row.role.desired > row.old_size);

@@ -13,7 +13,7 @@ use super::{retire, scale_up};
 ///
 /// The autoscaler counts old and new groups together, so its scale-down does not apply to the
 /// target until the role has no old replicas.
-/// Test: `only_the_immediate_policy_applies_a_scale_down_by_an_autoscaler`.
+// Test: `only_the_immediate_policy_applies_a_scale_down_by_an_autoscaler`.
 pub fn deferred_replicas(desired: u64, target_replicas: u64, old_replicas: u64) -> u64 {
     if old_replicas > 0 {
         desired.max(target_replicas)
@@ -24,7 +24,7 @@ pub fn deferred_replicas(desired: u64, target_replicas: u64, old_replicas: u64) 
 
 /// Returns the target's counts as close to `goal` as availability allows. Returns `None` if the
 /// goal is to change nothing, or if no scale-down is safe.
-/// Test: `target_shrinks_only_while_its_remaining_groups_are_known_to_serve`.
+// Test: `target_shrinks_only_while_its_remaining_groups_are_known_to_serve`.
 pub(super) fn towards(
     rollout: &SliceRollout,
     bounds: &Bounds,
@@ -59,11 +59,11 @@ pub(super) fn scaled_down(policy: ScaleDownPolicy, row: &RoleBounds) -> u64 {
     keep_started_groups(row, headroom)
 }
 
-/// Returns the size to which a role of the target shrinks, to free room for a role that is
-/// [owed room](RoleBounds::needs_capacity_from_other_roles).
+/// Returns the size to which a role of the target shrinks, to free room for a role that is [owed
+/// room](RoleBounds::needs_capacity_from_other_roles).
 ///
 /// Groups that are pending occupy nothing. They stay, so that a node autoscaler sees them.
-/// Test: `surge_group_gives_back_the_room_that_another_role_freed`.
+// Test: `surge_group_gives_back_the_room_that_another_role_freed`.
 pub(super) fn withdrawn(bounds: &Bounds, row: &RoleBounds) -> u64 {
     match scale_up::growth_limit(bounds, row) {
         Some(_) if row.role.is_in_other_pool => row.target.replicas,
@@ -76,7 +76,7 @@ pub(super) fn withdrawn(bounds: &Bounds, row: &RoleBounds) -> u64 {
 
 /// Raises `goal` to the desired replicas, so that groups that are starting and will be needed later
 /// are kept. If no pod is bound to a node yet, one group is enough.
-/// Test: `immediate_policy_retires_before_it_shrinks_the_target`.
+// Test: `immediate_policy_retires_before_it_shrinks_the_target`.
 fn keep_started_groups(row: &RoleBounds, goal: u64) -> u64 {
     let desired = row.role.desired;
     let kept = if row.role.is_unscheduled {

@@ -12,11 +12,11 @@ use super::window::Window;
 ///
 /// The window keeps every role close to the one that can grow least, so that no role takes capacity
 /// for groups that the others cannot match. Only [`immediate_replicas`] are exempt.
-/// Test: `immediate_scale_up_ignores_the_window_only_for_the_missing_groups`.
 ///
 /// For example, prefill and decode have 8 and 4 groups and `maxSurge: 2`, so their ceilings are 10
 /// and 6. Next to 6 and 2 old groups, there is room for 4 new ones of each. But prefill is then at
 /// 2/4 of its size, so decode may reach only 3/4. The result is 4 and 3.
+// Test: `immediate_scale_up_ignores_the_window_only_for_the_missing_groups`.
 pub(super) fn next_replicas(bounds: &Bounds, limits: &[u64]) -> Vec<u64> {
     let roles =
         || zip(&bounds.rows, limits).map(|(row, limit)| (row, needed_replicas(row), *limit));
@@ -44,7 +44,8 @@ pub(super) fn limits(bounds: &Bounds) -> Vec<u64> {
 /// Returns the size that the target needs to replace the active revision.
 ///
 /// If the inactive revisions cover a role, it still gets one group, because the target cannot serve
-/// without it. Test: `second_update_also_resizes_the_roles`.
+/// without it.
+// Test: `second_update_also_resizes_the_roles`.
 pub(super) fn needed_replicas(row: &RoleBounds) -> u64 {
     let desired = row.role.desired;
     // The groups of inactive revisions keep serving for now, so they need no replacement yet.
@@ -58,7 +59,7 @@ pub(super) fn needed_replicas(row: &RoleBounds) -> u64 {
 ///
 /// Unready old groups count, so that a failure alone adds nothing. For example, with 4 old groups
 /// and 10 desired, the result is 6.
-/// Test: `unready_groups_of_all_old_revisions_count_towards_an_immediate_scale_up`.
+// Test: `unready_groups_of_all_old_revisions_count_towards_an_immediate_scale_up`.
 fn immediate_replicas(bounds: &Bounds, row: &RoleBounds) -> u64 {
     if bounds.scale_up_policy == ScaleUpPolicy::Deferred {
         return 0;
@@ -71,7 +72,7 @@ fn immediate_replicas(bounds: &Bounds, row: &RoleBounds) -> u64 {
 
 /// Returns the most replicas that a role of the target gets while another role is owed room, or
 /// `None` if no other is. Without this limit, withdrawn groups would come back at once.
-/// Test: `surge_group_gives_back_the_room_that_another_role_freed`.
+// Test: `surge_group_gives_back_the_room_that_another_role_freed`.
 pub(super) fn growth_limit(bounds: &Bounds, row: &RoleBounds) -> Option<u64> {
     if bounds.roles_needing_capacity <= usize::from(row.needs_capacity_from_other_roles())
         || row.role.desired == 0
@@ -115,7 +116,7 @@ fn size(row: &RoleBounds) -> u64 {
 
 /// Returns how many groups of a role may be starting at a time. The largest role may start
 /// `maxSurge + maxUnavailable` groups, and smaller roles a proportional part.
-/// Test: `starting_groups_are_proportional_to_role_size`.
+// Test: `starting_groups_are_proportional_to_role_size`.
 fn max_starting(size: u64, surge_plus_unavailable: u64, largest: u64) -> u64 {
     if largest == 0 {
         return 0;

@@ -73,8 +73,8 @@ impl SliceRollout {
     /// Checks whether the rollout cannot advance by waiting, unless the cluster grows: no group is
     /// loading, no pod is exiting, and every write has been observed. Before a write is observed, a
     /// role may seem to have fewer groups than it has.
-    /// Tests: `only_old_group_makes_room_for_several_smaller_ones_if_the_limits_let_it_go`,
-    /// `surge_group_gives_back_the_room_that_another_role_freed`.
+    // Tests:
+    // `only_old_group_makes_room_for_several_smaller_ones_if_the_limits_let_it_go`, `surge_group_gives_back_the_room_that_another_role_freed`.
     pub(super) fn is_at_standstill(&self) -> bool {
         let targets = self.roles.iter().map(|role| &role.target);
         let mut counts = self.old.iter().flatten().chain(targets);
@@ -100,8 +100,8 @@ impl SliceRollout {
     ///
     /// Revisions without a ready group come first, because removing them costs no availability.
     /// Then newer ones precede older ones, which keeps the longest-running revision for a rollback.
-    /// Tests: `unready_revision_retires_before_newer_ones`,
-    /// `second_update_retires_the_newer_revision_first`.
+    // Tests: `unready_revision_retires_before_newer_ones`,
+    // `second_update_retires_the_newer_revision_first`.
     pub(super) fn candidates(&self) -> Vec<usize> {
         let mut old: Vec<_> = self.old.iter().enumerate().collect();
         old.retain(|(_, roles)| roles.iter().any(|role| role.replicas > 0));

@@ -12,7 +12,7 @@ pub(super) type Proposal = (Vec<u64>, Vec<u64>);
 
 /// Retires the broken roles of the revision that [gives way](SliceRollout::reclaimable). Its other
 /// roles stay, because a router may use them alone, as llm-d does with decode groups.
-/// Test: `only_the_roles_without_a_ready_leader_give_way`.
+// Test: `only_the_roles_without_a_ready_leader_give_way`.
 pub(super) fn retire_broken_roles(rollout: &SliceRollout, bounds: &Bounds) -> Option<Proposal> {
     let serving = ReplicaCounts::serving(rollout.old.get(bounds.retiring?)?, |counts| counts.ready);
     if bounds.retiring != rollout.reclaimable || serving.iter().any(|groups| *groups > 0) {
@@ -82,7 +82,7 @@ pub(super) fn unblock(rollout: &SliceRollout, bounds: &Bounds) -> Option<Proposa
 /// For example, a role of 4 groups with `maxUnavailable: 1` has 3 old groups and 1 new one, which
 /// is its ceiling. Old group 0 is broken, so it is also at its floor of 3, and a scale-down would
 /// remove the ready group 2. A second new group lets the retirement continue.
-/// Test: `broken_old_group_does_not_block_a_ready_target`.
+// Test: `broken_old_group_does_not_block_a_ready_target`.
 pub(super) fn bootstrap(rollout: &SliceRollout, bounds: &Bounds) -> Option<Proposal> {
     let is_target_ready = bounds
         .rows
@@ -114,7 +114,7 @@ pub(super) fn bootstrap(rollout: &SliceRollout, bounds: &Bounds) -> Option<Propo
 }
 
 /// Retires one old group of a role that has more ready groups than it would have in place.
-/// Test: `old_group_is_retired_once_its_replacement_is_ready`.
+// Test: `old_group_is_retired_once_its_replacement_is_ready`.
 pub(super) fn retire_replaced_group(_: &SliceRollout, bounds: &Bounds) -> Option<Proposal> {
     // The revision stops serving with the last group of a role, so that group stays.
     // Test: `last_old_group_of_a_role_is_not_retired_ahead_of_the_other_roles`.
@@ -136,7 +136,7 @@ pub(super) fn retire_to_floors(rollout: &SliceRollout, bounds: &Bounds) -> Optio
 }
 
 /// Retires down to the floors, if that frees capacity for unschedulable groups above `maxSurge`.
-/// Test: `fallback_gives_up_no_group_that_the_limits_protect`.
+// Test: `fallback_gives_up_no_group_that_the_limits_protect`.
 pub(super) fn retire_for_surge(rollout: &SliceRollout, bounds: &Bounds) -> Option<Proposal> {
     retire_to_floors(rollout, bounds).filter(|(old, _)| {
         zip(&bounds.rows, old)
@@ -228,7 +228,8 @@ mod tests {
 
     #[test]
     fn role_that_may_lose_no_group_keeps_one_surge_group_while_the_target_serves() {
-        // The second role has retired two groups, and `other_ready` of their replacements are ready.
+        // The second role has retired two groups, and `other_ready` of their replacements are
+        // ready.
         for (max_unavailable, other_ready, expected) in [(1, 1, 1), (0, 1, 2), (0, 0, 1)] {
             let slice = SliceModel::desired([3, 3])
                 .max_surge(1)

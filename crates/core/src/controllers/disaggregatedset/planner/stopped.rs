@@ -60,8 +60,8 @@ impl RunningSlice {
 
     /// Returns the next baseline of `role` in `revision`. It falls only once the replicas are
     /// final, because until then it is the record of a scale-down.
-    /// Tests: `scale_down_waits_until_the_last_write_is_observed`,
-    /// `rollout_continues_from_the_size_to_which_the_slice_was_scaled`.
+    // Tests: `scale_down_waits_until_the_last_write_is_observed`,
+    // `rollout_continues_from_the_size_to_which_the_slice_was_scaled`.
     fn baseline(&self, revision: &RunningRevision, role: usize, is_final: bool) -> u64 {
         let counts = revision.role(role).unwrap_or_default();
         let Some(&Some(desired)) = self.desired.get(role) else {
@@ -145,7 +145,7 @@ impl RunningSlice {
     ///
     /// For example, 4 old groups serve next to a broken surge group. A scale-up to 5 leaves no
     /// group missing, but with `maxUnavailable: 0` all 5 must serve.
-    /// Test: `broken_surge_group_does_not_take_the_place_of_one_that_serves`.
+    // Test: `broken_surge_group_does_not_take_the_place_of_one_that_serves`.
     fn groups_below_floor(&self, role: usize, growing: usize, serves: &[bool]) -> u64 {
         let (Some(&Some(desired)), Some(limit)) = (self.desired.get(role), self.limits.get(role))
         else {
@@ -179,8 +179,8 @@ impl RunningSlice {
 
     /// Checks whether the user has lowered the replicas of `role`. The total does not show that,
     /// because a rollout can stop with surge groups.
-    /// Tests: `slice_that_is_not_scaled_keeps_its_groups_and_needs_no_requeue`,
-    /// `old_revision_above_the_desired_size_shrinks_even_if_the_target_records_that_size`.
+    // Tests:
+    // `slice_that_is_not_scaled_keeps_its_groups_and_needs_no_requeue`, `old_revision_above_the_desired_size_shrinks_even_if_the_target_records_that_size`.
     fn is_scaled_down(&self, role: usize, desired: u64) -> bool {
         let target = self.revisions.iter().find(|revision| revision.is_target);
         let recorded = match target.and_then(|target| target.role(role)) {
@@ -194,7 +194,7 @@ impl RunningSlice {
     ///
     /// The old templates may need that role, even if the new ones do not. So an old revision keeps
     /// its ready groups while its other roles run.
-    /// Test: `both_planners_need_a_role_at_0_only_in_an_old_revision`.
+    // Test: `both_planners_need_a_role_at_0_only_in_an_old_revision`.
     fn kept_at_0(&self, revision: &RunningRevision, role: usize) -> u64 {
         let counts = revision
             .role(role)
@@ -215,8 +215,8 @@ impl RunningSlice {
     ///
     /// For example, 3 old groups serve and 1 new group is broken. For 2 replicas the result is 2
     /// old groups and the new one: removing another old group would leave only 1 that serves.
-    /// Tests: `scaling_down_and_up_again_loses_no_serving_group`,
-    /// `scale_down_removes_unready_groups_first_and_divides_the_rest`.
+    // Tests: `scaling_down_and_up_again_loses_no_serving_group`,
+    // `scale_down_removes_unready_groups_first_and_divides_the_rest`.
     fn shrunk(&self, role: usize, desired: u64, serves: &[bool]) -> Vec<u64> {
         let mut rows: Vec<(ReplicaCounts, bool, u64)> = zip(self.counts(role), serves)
             .map(|(counts, serves)| (counts, *serves, counts.replicas.min(desired)))

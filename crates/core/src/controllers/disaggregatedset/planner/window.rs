@@ -33,7 +33,7 @@ impl Window {
     /// Builds the window from each role's `(size, progress)`. Returns `None` if all sizes are 0.
     ///
     /// A role of size 0 is left out, because it has no progress to compare.
-    /// Test: `role_may_be_ahead_of_the_slowest_by_one_group_of_the_smallest_role`.
+    // Test: `role_may_be_ahead_of_the_slowest_by_one_group_of_the_smallest_role`.
     pub fn new(roles: impl Iterator<Item = (u64, u64)>) -> Option<Self> {
         roles
             .filter(|(size, _)| *size > 0)

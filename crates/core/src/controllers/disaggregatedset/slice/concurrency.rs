@@ -232,13 +232,14 @@ impl SliceProgress {
 
     /// Checks whether the slice counts against `maxConcurrentSliceUpdates`. An updated slice counts
     /// while it cannot serve. Otherwise a revision that fails late would take down one slice after
-    /// another. Test: `slices_wait_while_others_use_all_turns`.
+    /// another.
+    // Test: `slices_wait_while_others_use_all_turns`.
     fn is_updating(&self) -> bool {
         !self.wants_to_update() && (self.old_revisions > 0 || !self.target_serves)
     }
 
     /// Checks whether the target has taken over, so that a stop would protect nothing.
-    /// Test: `pause_stops_every_slice_that_has_something_to_replace`.
+    // Test: `pause_stops_every_slice_that_has_something_to_replace`.
     fn has_nothing_to_replace(&self) -> bool {
         self.has_begun()
             && (self.old_revisions == 0 || (!self.has_old_groups && self.target_serves))
@@ -247,7 +248,7 @@ impl SliceProgress {
     /// Checks whether the target itself may be why the slice makes no progress. A target that
     /// serves in some slice and only lacks room is not broken, and would never get that room if it
     /// were stopped.
-    /// Test: `missed_deadline_does_not_stop_a_revision_that_serves_and_only_lacks_room`.
+    // Test: `missed_deadline_does_not_stop_a_revision_that_serves_and_only_lacks_room`.
     fn may_be_broken(&self, serves_anywhere: bool) -> bool {
         if self.target_children != TargetChildren::AllRoles {
             return true;

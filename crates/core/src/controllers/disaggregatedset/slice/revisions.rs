@@ -19,8 +19,8 @@ pub(super) struct Revisions<'a> {
 }
 
 /// An old revision. Children that are terminating are ignored, because nothing is left to scale or
-/// delete. Tests: `terminating_old_children_are_ignored`,
-/// `terminating_old_child_is_not_deleted_again`.
+/// delete.
+// Tests: `terminating_old_children_are_ignored`, `terminating_old_child_is_not_deleted_again`.
 pub(super) struct OldRevision<'a> {
     pub revision: &'a Arc<str>,
     /// The newest child of each role.
@@ -80,7 +80,8 @@ impl<'a> Revisions<'a> {
 }
 
 /// Picks the newest child of each role, and the greatest name on ties. Duplicates exist only if a
-/// user copied or relabeled a child. Test: `newest_duplicate_child_is_used`.
+/// user copied or relabeled a child.
+// Test: `newest_duplicate_child_is_used`.
 fn by_role<'a>(children: &[&'a ChildSummary]) -> ByRole<'a> {
     let mut children = children.to_vec();
     children.sort_by_key(|child| (child.created, &child.name));

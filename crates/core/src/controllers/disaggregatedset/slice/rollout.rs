@@ -26,20 +26,20 @@ const READINESS_UNKNOWN: &str = "waiting until the readiness of all groups is kn
 enum RolloutStage<'a> {
     /// These children of the target revision are missing. Nothing is retired until all exist, so a
     /// rejected create costs no capacity.
-    /// Test: `nothing_is_scaled_until_all_target_children_exist`.
+    // Test: `nothing_is_scaled_until_all_target_children_exist`.
     CreateTarget(Vec<MissingChild>),
     /// A child of the target is terminating, and its replacement needs the same name.
-    /// Test: `rollout_waits_for_a_terminating_target_child`.
+    // Test: `rollout_waits_for_a_terminating_target_child`.
     AwaitDeletion,
     /// Planning would take too long.
-    /// Test: `slice_with_too_many_revisions_is_reported_instead_of_planned`.
+    // Test: `slice_with_too_many_revisions_is_reported_instead_of_planned`.
     TooLarge,
     /// The labels of these children differ from their recorded sub-role counts, so readiness per
     /// sub-role is not reliable enough to plan a step.
-    /// Test: `nothing_is_retired_until_every_group_has_its_sub_role_label`.
+    // Test: `nothing_is_retired_until_every_group_has_its_sub_role_label`.
     SyncSubRoles(Vec<(&'a ChildSummary, ChildSync)>),
     /// The cached pods of a child are stale or cannot be read.
-    /// Test: `unknown_readiness_blocks_the_rollout`.
+    // Test: `unknown_readiness_blocks_the_rollout`.
     AwaitObservation,
     /// The planner has decided on this input.
     Planned(SliceRollout, Result<RolloutDecision, Violation>),
@@ -141,7 +141,8 @@ impl RolloutStage<'_> {
 }
 
 /// Lists the children whose sub-roles have not converged, old ones first. Only the target follows
-/// the sub-roles of the spec. Test: `old_revision_retires_with_its_recorded_sub_roles`.
+/// the sub-roles of the spec.
+// Test: `old_revision_retires_with_its_recorded_sub_roles`.
 fn unsynced_children<'a>(
     slice: &Slice,
     revisions: &Revisions<'a>,
@@ -326,7 +327,8 @@ impl<'a> RolloutWrites<'a> {
     }
 
     /// Replaces an old child's missing or invalid baseline with its current replicas. For a child
-    /// with sub-roles, the sync does this. Test: `missing_baseline_is_repaired_with_an_event`.
+    /// with sub-roles, the sync does this.
+    // Test: `missing_baseline_is_repaired_with_an_event`.
     fn repair_old_baselines(&mut self) {
         for child in self.revisions.old_children() {
             if child.initial.is_some() || child.sub_role_state.is_some() {
@@ -342,7 +344,7 @@ impl<'a> RolloutWrites<'a> {
 
     /// Keeps the target's baselines at the desired replicas. If another update interrupts the
     /// rollout, they are the only record of this revision's full size.
-    /// Test: `target_baseline_follows_the_desired_replicas`.
+    // Test: `target_baseline_follows_the_desired_replicas`.
     fn update_target_baselines(&mut self) {
         for child in self.revisions.target.values() {
             if child.sub_role_state.is_some() {
@@ -393,7 +395,7 @@ impl<'a> RolloutWrites<'a> {
     }
 
     /// Orders baselines first, so that a crash cannot leave new replicas with an old baseline.
-    /// Test: `target_baseline_follows_the_desired_replicas`.
+    // Test: `target_baseline_follows_the_desired_replicas`.
     fn finish(self) -> SlicePlan {
         let baselines = self
             .baselines

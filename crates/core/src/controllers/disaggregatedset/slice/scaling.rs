@@ -13,7 +13,7 @@ use crate::controllers::disaggregatedset::targets::RoleTarget;
 enum RoleScaling<'a> {
     Create(MissingChild),
     /// The child is terminating, and its replacement needs the same name.
-    /// Test: `terminating_child_is_recreated_after_its_deletion`.
+    // Test: `terminating_child_is_recreated_after_its_deletion`.
     AwaitDeletion,
     /// The child has no sub-roles, so one patch brings it to these replicas.
     Resize(&'a ChildSummary, u64),

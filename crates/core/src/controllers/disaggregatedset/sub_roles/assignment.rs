@@ -10,7 +10,7 @@ use super::state::{LabeledGroup, SubRoleState};
 ///
 /// Groups that are [ready and remain](LabeledGroup::is_ready_and_remains) are assigned first, so
 /// that one of the others changes its sub-role or is left without one.
-/// Test: `unready_groups_do_not_block_a_change_of_counts`.
+// Test: `unready_groups_do_not_block_a_change_of_counts`.
 pub(super) fn assign(
     state: &SubRoleState,
     counts: &SubRoleCounts,

@@ -77,10 +77,10 @@ impl From<ChildPatch> for SyncResult {
 
 /// Returns the next step. A recorded plan is finished before a new request is considered, so that a
 /// fluctuating autoscaler cannot keep groups moving back and forth.
-/// Test: `recorded_plan_finishes_before_a_new_request`.
 ///
 /// # Errors
 /// Fails if the recorded counts do not add up to `spec.replicas`.
+// Test: `recorded_plan_finishes_before_a_new_request`.
 pub fn sync(state: &SubRoleState, request: &SyncRequest) -> Result<SyncResult, SubRoleCountsError> {
     let is_requested = request
         .spec_counts
@@ -312,7 +312,7 @@ fn converge(state: &SubRoleState, counts: &SubRoleCounts) -> SyncResult {
 
 /// Returns whether groups that the plan relies on have failed. Such a plan is dropped and decided
 /// again, because they may never recover.
-/// Test: `sub_role_plan_relabels_one_group_at_a_time_and_is_dropped_if_a_group_is_lost`.
+// Test: `sub_role_plan_relabels_one_group_at_a_time_and_is_dropped_if_a_group_is_lost`.
 fn is_outdated(state: &SubRoleState, counts: &SubRoleCounts) -> bool {
     let required = match &state.ready_floor {
         None => state.retained(counts),

@@ -40,7 +40,7 @@ pub fn pod_patches(child: &DsChild, observation: &Observation, step: &SyncStep) 
 }
 
 /// Relabels the pods of a group. The leader comes last, because its label is authoritative.
-/// Test: `labels_workers_first_and_skips_matching_pods`.
+// Test: `labels_workers_first_and_skips_matching_pods`.
 fn label(group: &ChildGroup, to: Option<&str>) -> Vec<Step> {
     let labels = MetadataPatch::Labels([(ds_label::SUBROLE, to.map(str::to_owned))].into());
     group
@@ -63,7 +63,7 @@ fn mark_for_removal(leader: &Pod) -> Changes {
 }
 
 /// Returns the annotations that restore the deletion cost, unless another client has changed it.
-/// Test: `saves_and_restores_the_deletion_cost`.
+// Test: `saves_and_restores_the_deletion_cost`.
 fn unmark(leader: &Pod) -> Changes {
     let current = leader.meta.annotations.get(annotation::POD_DELETION_COST);
     if current != Some(LOWEST_COST) {

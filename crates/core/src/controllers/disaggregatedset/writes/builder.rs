@@ -22,7 +22,7 @@ pub(crate) struct DsWrites<'a> {
     /// The message of the first scaler or child whose name is taken.
     pub name_conflict: Option<String>,
     /// A role or sub-role may lose groups or claims, which depends on the replicas of the scalers.
-    /// Test: `scale_up_by_a_scaler_is_not_reverted`.
+    // Test: `scale_up_by_a_scaler_is_not_reverted`.
     pub(super) shrinks_a_role: bool,
     risk: StaleSpecRisk,
 }
@@ -31,7 +31,7 @@ pub(crate) struct DsWrites<'a> {
 ///
 /// After a failover of the manager, the cache can hold the children of a newer spec or scaler than
 /// the cached one, and they would be deleted, retired or reverted.
-/// Tests: `added_slice_is_not_deleted`, `scale_up_is_not_reverted`.
+// Tests: `added_slice_is_not_deleted`, `scale_up_is_not_reverted`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum StaleSpecRisk {
     /// The writes only create objects, which takes nothing away.

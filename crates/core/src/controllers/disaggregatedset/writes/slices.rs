@@ -34,7 +34,8 @@ const CONFLICT_RETRY: Duration = Duration::from_secs(30);
 
 impl<'a> DsWrites<'a> {
     /// Adds the writes of each slice as one batch, so that a failed write does not affect other
-    /// slices. Test: `failed_write_skips_only_the_rest_of_its_slice`.
+    /// slices.
+    // Test: `failed_write_skips_only_the_rest_of_its_slice`.
     pub fn reconcile_slices(
         &mut self,
         slices: &[SliceDecision<'_>],
@@ -105,8 +106,8 @@ impl<'a> DsWrites<'a> {
     }
 
     /// Deletes the children of removed slices without scaling them down first.
-    /// Tests: `removed_slices_are_deleted_in_all_revisions`,
-    /// `child_of_a_removed_slice_is_not_deleted_while_it_owns_a_claim`.
+    // Tests: `removed_slices_are_deleted_in_all_revisions`,
+    // `child_of_a_removed_slice_is_not_deleted_while_it_owns_a_claim`.
     pub fn remove_slices(&mut self) {
         let snapshot = self.snapshot;
         for child in &snapshot.children.list {
@@ -359,7 +360,7 @@ impl SliceWrites<'_, '_> {
 
     /// Adds the creation of a `child`. The garbage collector removes the child of a set that has
     /// been deleted meanwhile, but not the PVCs of its pods.
-    /// Test: `child_with_claims_is_not_created_for_a_deleted_set`.
+    // Test: `child_with_claims_is_not_created_for_a_deleted_set`.
     fn push_creation(&mut self, step: Step, child: &Value) {
         let claim = child.pointer("/spec/leaderWorkerTemplate/volumeClaimTemplates/0");
         self.is_destructive |= claim.is_some();
@@ -388,9 +389,9 @@ fn has_percentages(spec: &LeaderWorkerSetSpec) -> bool {
         .any(|limit| matches!(limit, IntOrString::String(_)))
 }
 
-/// Builds the deletion of a child. It must be unchanged, because a stale cache may hide that it
-/// was orphaned, that it is orphaning its pods, or that a rollback has scaled it up again.
-/// Test: `children_and_scalers_that_were_orphaned_since_they_were_cached_are_not_deleted`.
+/// Builds the deletion of a child. It must be unchanged, because a stale cache may hide that it was
+/// orphaned, that it is orphaning its pods, or that a rollback has scaled it up again.
+// Test: `children_and_scalers_that_were_orphaned_since_they_were_cached_are_not_deleted`.
 fn delete(child: &DsChild, reason: Reason, event: Event) -> Step {
     // Foreground deletion stops all pods concurrently. With background deletion, the workers are
     // collected only after their leader has finished its requests and exited.

@@ -115,8 +115,8 @@ fn topology_domain(group: &GroupContext<'_>) -> Result<Option<TopologyDomain>, O
 ///
 /// A new leader usually exists long before the old workers have terminated. If its StatefulSet were
 /// created immediately, the StatefulSet controller would hit name conflicts and back off, which
-/// stalls large rollouts. Tests: `waits_until_old_workers_free_their_names`,
-/// `name_conflicts_depend_on_ordinal_and_owner`.
+/// stalls large rollouts.
+// Tests: `waits_until_old_workers_free_their_names`, `name_conflicts_depend_on_ordinal_and_owner`.
 fn check_pod_names(group: &GroupContext<'_>) -> Result<(), Obstacle> {
     let mut awaits_deletion = false;
     for (ordinal, pod) in &group.snapshot.pods_with_worker_names {
@@ -151,7 +151,7 @@ fn will_be_removed(group: &GroupContext<'_>, pod: &Pod) -> bool {
 /// If the cache still shows a deleted leader, the garbage collector removes every StatefulSet that
 /// is created for it. To slow that loop, the n-th replacement waits until 2^n seconds after the
 /// previous creation. A creation time in the future indicates clock skew and causes no delay.
-/// Tests: `repeatedly_deleted_sts_is_recreated_with_backoff`, `sts_backoff_tolerates_clock_skew`.
+// Tests: `repeatedly_deleted_sts_is_recreated_with_backoff`, `sts_backoff_tolerates_clock_skew`.
 fn recreate_delay(group: &GroupContext<'_>, now: Timestamp) -> Option<Duration> {
     let deletions = group.snapshot.deleted_worker_sts?;
     let elapsed = Duration::try_from(now.duration_since(deletions.created?)).ok()?;
@@ -183,8 +183,9 @@ fn assess_existing(
 ///
 /// Once a worker has been scheduled, the group is kept, because the gangs do not block each other.
 /// It is also kept while `sts` is terminating, because the next StatefulSet is built for this
-/// leader. Tests: `group_whose_leader_and_workers_join_different_gangs_is_recreated`,
-/// `split_group_is_recreated_only_if_its_leader_has_a_gang_of_its_own`.
+/// leader.
+// Tests:
+// `group_whose_leader_and_workers_join_different_gangs_is_recreated`, `split_group_is_recreated_only_if_its_leader_has_a_gang_of_its_own`.
 fn waits_in_another_gang(group: &GroupContext<'_>, sts: &StatefulSet) -> bool {
     let snapshot = group.snapshot;
     let has_scheduled_worker = snapshot

@@ -19,11 +19,12 @@ use crate::resources::group_size;
 /// The limit keeps one flapping leader from blocking the rollout indefinitely.
 const OUTAGE_MARGIN_SECONDS: i32 = 120;
 
-/// Returns `minReadySeconds` for the Deployment, so that no `not_yet_available` leader is available.
+/// Returns `minReadySeconds` for the Deployment, so that no `not_yet_available` leader is
+/// available.
 ///
 /// For example, with `minReadySeconds: 30`, a new leader becomes ready at second 0, and a worker is
-/// briefly unready until second 20. The group is available at second 50, so the Deployment gets
-/// 30 + 120 + 20 seconds. The reconcile at second 50 restores 30, and the rollout continues.
+/// briefly unready until second 20. The group is available at second 50, so the Deployment gets 30
+/// + 120 + 20 seconds. The reconcile at second 50 restores 30, and the rollout continues.
 pub(super) fn seconds(snapshot: &LwsSnapshot, not_yet_available: &[&Pod], now: Timestamp) -> i32 {
     let spec = &snapshot.lws.spec;
     let mut seconds = spec.min_ready_seconds();
@@ -49,7 +50,7 @@ pub(super) fn seconds(snapshot: &LwsSnapshot, not_yet_available: &[&Pod], now: T
 /// Returns the leaders of the *unconfirmed* groups of a revision: the leader is ready, but not all
 /// pods have been ready for `minReadySeconds`. A leader that is leaving is left out, because the
 /// Deployment does not count it.
-/// Test: `min_ready_seconds_is_raised_only_for_a_live_ready_leader_with_workers`.
+// Test: `min_ready_seconds_is_raised_only_for_a_live_ready_leader_with_workers`.
 pub(super) fn not_yet_available<'a>(
     snapshot: &'a LwsSnapshot,
     revision_key: &str,
@@ -67,7 +68,7 @@ pub(super) fn not_yet_available<'a>(
 ///
 /// A worker can fail and recover before its leader is marked unready. `minReadySeconds` then starts
 /// again for the group, but not for the Deployment.
-/// Test: `worker_that_became_ready_after_its_leader_raises_min_ready_seconds`.
+// Test: `worker_that_became_ready_after_its_leader_raises_min_ready_seconds`.
 fn worker_delay(snapshot: &LwsSnapshot, leader: &Pod, now: Timestamp) -> Option<i32> {
     let period = snapshot.lws.spec.min_ready_seconds;
     let delay = match snapshot.availability.available_at(leader) {

@@ -101,7 +101,7 @@ enum Slot {
 ///
 /// The replacement of an exited leader is the newest leader of the same ReplicaSet. It is not
 /// queued, or a terminating group would block it instead of a leader that could otherwise start.
-/// Test: `leaders_wait_for_a_slot_and_for_terminating_groups`.
+// Test: `leaders_wait_for_a_slot_and_for_terminating_groups`.
 fn gated_leaders(pods: &[Arc<Pod>]) -> (Vec<&Arc<Pod>>, Vec<&Arc<Pod>>) {
     let mut gated: Vec<_> = leaders(pods)
         .filter(|leader| LeaderState::from_pod(leader) == LeaderState::Gated)
@@ -118,7 +118,8 @@ fn gated_leaders(pods: &[Arc<Pod>]) -> (Vec<&Arc<Pod>>, Vec<&Arc<Pod>>) {
 }
 
 /// Sorts the `gated` leaders by slot, then by age. By age alone, leaders that stay gated anyway
-/// could starve those that have a slot. Test: `leaders_wait_for_a_slot_and_for_terminating_groups`.
+/// could starve those that have a slot.
+// Test: `leaders_wait_for_a_slot_and_for_terminating_groups`.
 fn with_slots<'a>(
     input: &ReplacementInput<'a>,
     gated: Vec<&'a Arc<Pod>>,
@@ -159,7 +160,7 @@ fn with_slots<'a>(
 ///
 /// The rule is the Deployment's own: it removes an old group only while it has more groups than the
 /// floor plus the new ones that are still starting.
-/// Test: `failed_old_group_is_replaced_while_the_rollout_is_stuck`.
+// Test: `failed_old_group_is_replaced_while_the_rollout_is_stuck`.
 fn keeps_old_groups(input: &ReplacementInput<'_>) -> bool {
     let live = || leaders(input.pods).filter(|leader| LeaderState::from_pod(leader).is_live());
     let starting = live()
@@ -198,13 +199,14 @@ fn blocking_groups(input: &ReplacementInput<'_>) -> usize {
     }
 }
 
-/// Returns the keys of the terminating groups that get no replacement, in a set that has `start_decisions`
-/// for groups. They block no leader.
+/// Returns the keys of the terminating groups that get no replacement, in a set that has
+/// `start_decisions` for groups. They block no leader.
 ///
 /// The result is stored in the status, because it cannot be derived later. For example, a set is
 /// scaled from 3 groups to 1, and the remaining group fails. Once its pods are gone, its
 /// replacement would seem to replace one of the two groups that are still terminating, and would
-/// wait for it. Test: `replacement_waits_only_for_the_group_that_it_replaces`.
+/// wait for it.
+// Test: `replacement_waits_only_for_the_group_that_it_replaces`.
 pub(super) fn unreplaced_groups(
     input: &ReplacementInput<'_>,
     start_decisions: usize,
@@ -269,8 +271,8 @@ fn reclaimed_revisions<'a>(input: &ReplacementInput<'a>) -> Vec<&'a str> {
 /// ReplicaSets scale concurrently, so a new leader can appear before the old one terminates.
 /// Leaders without a controller are excluded because nothing will delete them, and exited ones
 /// because their replacements count for them.
-/// Tests: `leaders_wait_for_a_slot_and_for_terminating_groups`,
-/// `leader_removed_from_its_replica_set_is_replaced`.
+// Tests: `leaders_wait_for_a_slot_and_for_terminating_groups`,
+// `leader_removed_from_its_replica_set_is_replaced`.
 fn surplus_groups(input: &ReplacementInput<'_>) -> usize {
     leaders(input.pods)
         .filter(|leader| {
@@ -299,7 +301,7 @@ impl GroupId<'_> {
 
 /// Returns the pods of each group that has no live leader, except for stuck pods.
 /// [`reclaimed_revisions`] lists the groups that have yielded.
-/// Test: `replacement_waits_for_containers_but_not_for_stuck_pods`.
+// Test: `replacement_waits_for_containers_but_not_for_stuck_pods`.
 fn terminating_groups<'a>(input: &ReplacementInput<'a>) -> BTreeMap<GroupId<'a>, Vec<&'a Pod>> {
     let pods = input.pods;
     let by_name: BTreeMap<&str, &str> = leaders(pods)

@@ -290,7 +290,8 @@ impl Scaling {
 impl Shrink {
     /// Shrinks the [`canary`] to the size that it had before a scale-up, but keeps its ready
     /// groups. Returns `None` if it would then be the largest ReplicaSet, and get the replicas
-    /// back. Test: `scale_up_does_not_grow_a_new_revision_that_serves`.
+    /// back.
+    // Test: `scale_up_does_not_grow_a_new_revision_that_serves`.
     fn of_canary(shares: &[ReplicaSetShare], limit: u32) -> Option<Self> {
         let (position, new) = canary(shares)?;
         let replicas = limit.max(new.ready);

@@ -20,11 +20,13 @@ use crate::plan::{Intent, OnError, Plan, Precondition, Reason, Step};
 use crate::status::conditions::{FAILED_CREATE, REPLICA_FAILURE, find_true};
 
 /// Seconds between retries while any pod that exits can free the quota that is missing, as in a
-/// rollout. Test: `spare_leaves_the_quota_to_a_crashed_group`.
+/// rollout.
+// Test: `spare_leaves_the_quota_to_a_crashed_group`.
 const SHORT_INTERVAL: u32 = 10;
 /// Seconds between retries while only the user can help.
 const INTERVAL: u32 = 60;
-/// The number of StatefulSets and pods above which the interval grows, to bound the rate of requests.
+/// The number of StatefulSets and pods above which the interval grows, to bound the rate of
+/// requests.
 const OBJECTS_PER_INTERVAL: usize = 10;
 
 /// The workloads of a LeaderWorkerSet that wait for a rejected pod.
@@ -39,7 +41,7 @@ pub(crate) struct CreateRetry<'a> {
     /// The leader StatefulSet with the leaders above its replicas, if there are any. The
     /// StatefulSet controller does not delete them while it fails to create a leader, although that
     /// leader may need their quota.
-    /// Test: `scaled_down_group_is_deleted_only_while_its_stateful_set_cannot_create_a_leader`.
+    // Test: `scaled_down_group_is_deleted_only_while_its_stateful_set_cannot_create_a_leader`.
     pub surplus: Option<(&'a StatefulSet, Vec<&'a Pod>)>,
 }
 
@@ -86,7 +88,7 @@ impl<'a> CreateRetry<'a> {
     }
 
     /// Annotates the worker StatefulSets and pods, and schedules the next retry.
-    /// Test: `pod_that_lacks_its_claim_is_annotated_once_per_interval`.
+    // Test: `pod_that_lacks_its_claim_is_annotated_once_per_interval`.
     pub fn mark_dependents(&self, plan: &mut Plan) {
         plan.requeue(self.until_next);
         let waiting = self.waiting.iter();

@@ -53,8 +53,8 @@ pub(crate) enum WorkloadChange<'a> {
 
 impl WorkloadVerdict<'_> {
     /// Returns whether the verdict would do harm if the cached LWS were stale.
-    /// Tests: `scale_up_is_not_reverted`, `paused_rollout_is_not_advanced`,
-    /// `unready_old_group_is_not_replaced`.
+    // Tests: `scale_up_is_not_reverted`, `paused_rollout_is_not_advanced`,
+    // `unready_old_group_is_not_replaced`.
     pub fn needs_current_spec(&self, context: &LwsContext<'_>) -> bool {
         let for_write = match &self.change {
             WorkloadChange::Unchanged | WorkloadChange::Blocked(_) => false,

@@ -87,7 +87,7 @@ pub(crate) fn groups(
 /// Returns the states of the groups below `replicas`.
 ///
 /// A group that is being recreated counts as missing: the partition decides its next revision.
-/// Test: `group_serves_only_with_a_live_leader_and_matching_workers`.
+// Test: `group_serves_only_with_a_live_leader_and_matching_workers`.
 pub(crate) fn states(groups: &[OrdinalGroup], replicas: u32) -> GroupStates {
     groups
         .iter()
@@ -156,8 +156,8 @@ pub(crate) fn sts_state(
 /// Returns whether the surge was refused nodes or quota, so that the rollout may give it up.
 ///
 /// An old surge group does not show that, because the new template may fit. Neither does a missing
-/// one, unless a ResourceQuota rejects pods: a rejected leader does not exist. Test:
-/// `surge_lacks_room_only_if_its_new_groups_were_refused`.
+/// one, unless a ResourceQuota rejects pods: a rejected leader does not exist.
+// Test: `surge_lacks_room_only_if_its_new_groups_were_refused`.
 fn surge_lacks_capacity(snapshot: &LwsSnapshot, limits: RolloutLimits, revision_key: &str) -> bool {
     let shortages = &snapshot.shortages;
     // A claim is also missing if the name of its template is mistyped. That must not cost a good
@@ -180,7 +180,7 @@ fn surge_lacks_capacity(snapshot: &LwsSnapshot, limits: RolloutLimits, revision_
 ///
 /// A webhook that cannot be reached may return, and a quota may have room again. The group then
 /// recovers on its old revision, which is worth the wait only if one has worked.
-/// Test: `only_a_lasting_rejection_moves_a_missing_leader_to_the_new_template`.
+// Test: `only_a_lasting_rejection_moves_a_missing_leader_to_the_new_template`.
 fn rejects_old_leaders(snapshot: &LwsSnapshot, sts: &StatefulSet, revision_key: &str) -> bool {
     let (lws, status) = (&snapshot.lws, &snapshot.lws.status);
     let failure = find_true(&status.conditions, REPLICA_FAILURE);
@@ -222,8 +222,8 @@ pub(crate) fn is_edited(snapshot: &LwsSnapshot, revision_key: &str) -> bool {
 
 /// Returns the leader StatefulSet, unless its `status.updateRevision` is known to describe another
 /// revision than `revision_key`. With such a status, updated leaders would look old, and could be
-/// replaced again. Test:
-/// `leader_is_old_after_an_edit_of_the_stateful_set_if_its_status_is_current`.
+/// replaced again.
+// Test: `leader_is_old_after_an_edit_of_the_stateful_set_if_its_status_is_current`.
 fn up_to_date_sts<'a>(snapshot: &'a LwsSnapshot, revision_key: &str) -> Option<&'a StatefulSet> {
     let sts = snapshot.leader_sts.as_deref()?;
     let is_stale = sts.meta.label(label::REVISION) != revision_key

@@ -47,8 +47,8 @@ pub struct StsState {
     /// Every surge group is unschedulable, or lacks pods because of a ResourceQuota. This is false
     /// while all old groups that are down are [newly unready](crate::model::recovery).
     pub surge_lacks_capacity: bool,
-    /// A desired group [cannot serve](crate::policies::capacity::cannot_serve), and no unready one is merely
-    /// loading or has a Ready leader.
+    /// A desired group [cannot serve](crate::policies::capacity::cannot_serve), and no unready one
+    /// is merely loading or has a Ready leader.
     pub are_non_serving_groups_broken: bool,
     /// It tries to create leaders from an old template, which admission rejects.
     pub rejects_old_leaders: bool,
@@ -78,7 +78,8 @@ pub struct GroupState {
     /// It is old and unready, but its leader is Ready and so gets requests. An unready sidecar of
     /// a worker, for example, does not keep it from answering them.
     pub may_be_serving: bool,
-    /// It is old and unready, and [gives way](crate::policies::capacity::NonServingGroup) to a new group.
+    /// It is old and unready, and [gives way](crate::policies::capacity::NonServingGroup) to a new
+    /// group.
     pub must_release_capacity: bool,
 }
 
@@ -103,7 +104,7 @@ impl GroupState {
 
 /// Two counts of the groups that serve. The floor applies to each, so a group that may be serving
 /// is protected like a ready one, but does not justify the removal of a ready one.
-/// Test: `old_group_with_a_ready_leader_is_replaced_only_within_the_limits`.
+// Test: `old_group_with_a_ready_leader_is_replaced_only_within_the_limits`.
 #[derive(Clone, Copy)]
 struct Serving {
     /// The ready groups.
@@ -233,7 +234,7 @@ pub fn replaceable(limits: RolloutLimits, applied: RolloutStep, groups: &GroupSt
 ///
 /// An LWS can be scaled up while the user's partition pauses its rollout. The baseline grows with
 /// it. Otherwise resuming would replace all the added groups at the same time.
-/// Test: `groups_added_while_paused_are_not_all_replaced_at_once`.
+// Test: `groups_added_while_paused_are_not_all_replaced_at_once`.
 fn baseline(
     limits: RolloutLimits,
     current: StsState,
@@ -291,7 +292,7 @@ impl Rollout<'_> {
 
     /// Returns whether a rollout is undone before it has replaced a desired group. Its surge groups
     /// then need no update, and could take the room of a desired group that has failed.
-    /// Test: `undo_removes_a_surge_group_instead_of_updating_it_unless_it_serves`.
+    // Test: `undo_removes_a_surge_group_instead_of_updating_it_unless_it_serves`.
     fn has_only_old_surge(self) -> bool {
         let desired = 0..self.limits.desired_replicas;
         count_except(self.groups, desired, |group| group.is_updated) == 0
@@ -356,12 +357,12 @@ impl Rollout<'_> {
         }
     }
 
-    /// Returns whether a rollout with `maxUnavailable: 0` runs no surge groups for now, so that
-    /// old groups that are down are replaced on their own nodes.
+    /// Returns whether a rollout with `maxUnavailable: 0` runs no surge groups for now, so that old
+    /// groups that are down are replaced on their own nodes.
     ///
     /// A surge group must not get those nodes: once it served, it could never give them back to the
     /// last desired group. So the surge returns only when the desired groups are ready.
-    /// Test: `unready_old_groups_are_replaced_in_place_if_the_surge_lacks_room`.
+    // Test: `unready_old_groups_are_replaced_in_place_if_the_surge_lacks_room`.
     fn replaces_in_place(self, current: StsState) -> bool {
         let desired = self.limits.desired_replicas;
         let updatable = self.limits.user_partition..desired;
@@ -380,7 +381,7 @@ impl Rollout<'_> {
 
     /// Returns the floor of the kept count. Without surge groups, one unready group at a time may
     /// be replaced, or a rollout with `maxUnavailable: 0` could never advance in place.
-    /// Test: `unready_old_groups_are_replaced_in_place_if_the_surge_lacks_room`.
+    // Test: `unready_old_groups_are_replaced_in_place_if_the_surge_lacks_room`.
     fn min_kept(self) -> u32 {
         if self.replicas == self.limits.desired_replicas {
             self.floor.min(self.replicas.saturating_sub(1))
@@ -398,7 +399,7 @@ impl Rollout<'_> {
     }
 
     /// Returns the next replica count. Surge is added only while an old group is not yet exposed.
-    /// Test: `surge_is_added_only_to_replace_old_groups`.
+    // Test: `surge_is_added_only_to_replace_old_groups`.
     fn next_replicas(self, partition: u32) -> u32 {
         let desired = self.limits.desired_replicas;
         // Desired groups are created before surge groups, which compete for the same resources.
@@ -417,7 +418,7 @@ impl Rollout<'_> {
     }
 
     /// Raises `replicas` so that no surge group is removed that the floor depends on.
-    /// Test: `surge_groups_that_the_floor_needs_stay`.
+    // Test: `surge_groups_that_the_floor_needs_stay`.
     fn retain_serving(self, replicas: u32, partition: u32) -> u32 {
         let before = self.serving(partition);
         first_accepted(replicas..self.replicas, |replicas| {
@@ -461,7 +462,7 @@ impl Rollout<'_> {
     ///
     /// Such a group consumes `maxUnavailable`, so the partition cannot pass the ready groups above
     /// it, and the rollout would deadlock. Replacing it first costs no serving capacity.
-    /// Test: `unready_old_groups_are_replaced_out_of_order`.
+    // Test: `unready_old_groups_are_replaced_out_of_order`.
     fn needs_on_delete(self, partition: u32, current: StsState) -> bool {
         let user_partition = self.limits.user_partition;
         // `OnDelete` would also update a missing leader below the user's partition.

@@ -105,7 +105,7 @@ impl<'a> OrdinalRollout<'a> {
     }
 
     /// Returns the StatefulSet for the next step, and the leaders that its controller skips.
-    /// Test: `blocked_leader_is_deleted_only_if_the_stateful_set_would_recreate_it_as_updated`.
+    // Test: `blocked_leader_is_deleted_only_if_the_stateful_set_would_recreate_it_as_updated`.
     pub fn workload(
         &self,
         context: &LwsContext<'a>,
@@ -166,7 +166,7 @@ impl<'a> OrdinalRollout<'a> {
 
     /// Returns whether enough of the last write took effect that a leader can be deleted. If a
     /// policy forces `OnDelete`, a deleted leader still returns on the new template.
-    /// Test: `leader_is_not_deleted_if_a_mutated_write_would_bring_it_back_outdated`.
+    // Test: `leader_is_not_deleted_if_a_mutated_write_would_bring_it_back_outdated`.
     fn is_step_in_effect(&self, context: &LwsContext<'_>) -> bool {
         mutated_write::last(context).is_none_or(|mutated| {
             mutated.field == UPDATE_STRATEGY && self.sts.is_some_and(|sts| sts.on_delete)
@@ -177,8 +177,8 @@ impl<'a> OrdinalRollout<'a> {
     ///
     /// That controller waits while leaders are unready or cannot be created, even if they need the
     /// resources of old or scaled-down groups. It also never updates a leader below the partition.
-    /// Tests: `leader_below_the_partition_is_deleted_only_under_on_delete`,
-    /// `exposed_leader_is_deleted_while_the_stateful_set_waits_for_a_terminating_one`.
+    // Tests: `leader_below_the_partition_is_deleted_only_under_on_delete`,
+    // `exposed_leader_is_deleted_while_the_stateful_set_waits_for_a_terminating_one`.
     fn workarounds(
         &self,
         context: &LwsContext<'a>,
@@ -202,7 +202,7 @@ impl<'a> OrdinalRollout<'a> {
     }
 
     /// Returns the leaders of the old groups that the controller has to delete itself.
-    /// Test: `blocked_leader_is_deleted_only_if_the_stateful_set_would_recreate_it_as_updated`.
+    // Test: `blocked_leader_is_deleted_only_if_the_stateful_set_would_recreate_it_as_updated`.
     fn skipped_leaders<'s>(&self, context: &LwsContext<'s>, sts: &StatefulSet) -> Vec<&'s Pod> {
         let leaders = context.snapshot.leaders.iter().filter(|leader| {
             leader.meta.is_controlled_by(&sts.meta.uid) && !leader.meta.is_terminating()

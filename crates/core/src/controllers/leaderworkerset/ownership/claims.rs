@@ -5,11 +5,12 @@
 //! `whenScaled: Delete` the claims of desired groups are annotated with the LWS's UID, and only
 //! annotated claims are deleted once their group is gone. A group index at or above `replicas` is
 //! not enough, because the claim may have been retained by an earlier policy or LWS, or belong to a
-//! surge group. Test: `adopts_and_deletes_only_claims_that_this_lws_used`.
+//! surge group.
 //!
 //! A DisaggregatedSet scales down and deletes its child LWSs in every rollout. For a child, the
 //! policy therefore refers to the DisaggregatedSet, which takes the LWS's place as the owner.
-//! Test: `claims_of_a_child_follow_the_policy_of_its_role`.
+// Tests: `adopts_and_deletes_only_claims_that_this_lws_used`,
+// `claims_of_a_child_follow_the_policy_of_its_role`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -195,7 +196,7 @@ fn update(lws: &Lws, retention: &Retention, claim: &VolumeClaim, should_annotate
 
 /// Returns whether a group is neither desired nor running. Kubernetes keeps a deleted claim until
 /// the last terminating worker has stopped using it.
-/// Test: `claim_is_deleted_only_once_nothing_wants_or_runs_its_group`.
+// Test: `claim_is_deleted_only_once_nothing_wants_or_runs_its_group`.
 fn is_scaled_down(snapshot: &LwsSnapshot, running: &BTreeSet<u32>, group: u32) -> bool {
     let excludes = |replicas: i32| i64::from(group) >= i64::from(replicas);
     // A rollout lowers the `replicas` of a child. Only scaling its role lowers the
@@ -218,7 +219,7 @@ fn is_scaled_down(snapshot: &LwsSnapshot, running: &BTreeSet<u32>, group: u32) -
 
 /// Puts the stored claim templates into the desired leader StatefulSet, and returns a warning if
 /// they differ from the LWS's. They are immutable, so a change would block scaling and rollouts.
-/// Test: `leaders_keep_their_claim_templates_with_a_warning`.
+// Test: `leaders_keep_their_claim_templates_with_a_warning`.
 pub(crate) fn keep_templates(
     lws: &Lws,
     stored: &StatefulSet,
@@ -258,7 +259,7 @@ pub(crate) fn keep_templates(
 
 /// Returns the LWS with the claim templates that its leaders really get, so that a dry run rejects
 /// a mount of a template that was added after the leader StatefulSet was created.
-/// Test: `dry_run_has_no_volume_for_a_claim_template_that_leaders_lack`.
+// Test: `dry_run_has_no_volume_for_a_claim_template_that_leaders_lack`.
 pub(crate) fn with_stored_templates(snapshot: &LwsSnapshot) -> Lws {
     let mut lws = Lws::clone(&snapshot.lws);
     if let Some(sts) = &snapshot.leader_sts

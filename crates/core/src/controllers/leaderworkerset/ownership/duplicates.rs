@@ -2,7 +2,8 @@
 //!
 //! Upstream v0.10 lacks `groupIdentity: Hash`. While it manages such a set, it adds a leader
 //! StatefulSet beside the Deployment, and a second worker StatefulSet to each leader. If its CRD
-//! has also dropped the field, the set is Ordinal from then on, and the Deployment is the duplicate.
+//! has also dropped the field, the set is Ordinal from then on, and the Deployment is the
+//! duplicate.
 
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::label;

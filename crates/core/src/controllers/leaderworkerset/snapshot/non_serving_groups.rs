@@ -21,7 +21,8 @@ pub struct NonServingGroups(Vec<Entry>);
 #[derive(Clone, Debug, PartialEq)]
 struct Entry {
     leader: Arc<Pod>,
-    /// The group [cannot serve](crate::policies::capacity::cannot_serve), and its leader is not Ready either.
+    /// The group [cannot serve](crate::policies::capacity::cannot_serve), and its leader is not
+    /// Ready either.
     is_down_for_good: bool,
     /// A group with the revision of the leader workload waits for room that this one has.
     is_in_the_way: bool,
@@ -93,8 +94,8 @@ impl NonServingGroups {
 
     /// Iterates over the leaders of the old groups that give way to a group of `revision`. In a
     /// rollback, every one that stays unready does, because the user has given up on its revision.
-    /// Tests: `rollback_removes_failed_groups_for_a_restored_one_that_has_no_room`,
-    /// `failed_probe_does_not_let_a_pending_rollback_take_the_last_group`.
+    // Tests:
+    // `rollback_removes_failed_groups_for_a_restored_one_that_has_no_room`, `failed_probe_does_not_let_a_pending_rollback_take_the_last_group`.
     pub(crate) fn reclaimable(
         &self,
         revision: &str,

@@ -70,7 +70,7 @@ impl StartOrder {
     }
 
     /// Checks whether one more new group may ask for room.
-    /// Test: `new_groups_take_the_freed_room_and_then_start_one_at_a_time`.
+    // Test: `new_groups_take_the_freed_room_and_then_start_one_at_a_time`.
     fn check_next(&self) -> Result<(), OrderLimit> {
         // Each old group that was removed makes room for one new group. A new group that has failed
         // is not counted, so the next one gets its room.
@@ -93,7 +93,7 @@ impl StartOrder {
     /// Returns whether `leader` may take freed room ahead of groups that cannot use it because of
     /// their volumes. A surge index may get no volume, or a group's volumes may tie it to other
     /// nodes. Waiting for such a group would leave the room unused.
-    /// Test: `freed_room_does_not_wait_for_a_group_that_lacks_a_volume`.
+    // Test: `freed_room_does_not_wait_for_a_group_that_lacks_a_volume`.
     fn may_overtake_groups_without_volumes(&self, leader: &Pod) -> bool {
         // The freed room is for the replaced indexes. The child of a DisaggregatedSet replaces no
         // index, so any of its groups may take that room.

@@ -70,7 +70,7 @@ fn admit(lws: &Lws, leader: &Pod, now: Timestamp) -> Step {
 ///
 /// A leader that was restored from a backup can have adopted running workers, which would be
 /// deleted with it.
-/// Test: `leader_is_deleted_for_quota_only_if_it_is_ours_unchanged_and_without_workers`.
+// Test: `leader_is_deleted_for_quota_only_if_it_is_ours_unchanged_and_without_workers`.
 fn wastes_quota(snapshot: &LwsSnapshot, leader: &Pod, reason: &WaitReason, now: Timestamp) -> bool {
     let mut stateful_sets = snapshot.stateful_sets.values();
     let is_needed = match reason {

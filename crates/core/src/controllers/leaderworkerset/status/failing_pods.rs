@@ -105,8 +105,8 @@ fn failing_revision<'a>(
 /// A group is recreated after its first crash, so its pods never show `CrashLoopBackOff`.
 ///
 /// An Ordinal spare stays for as long as a desired group crashes. A ready spare is therefore left
-/// out, and while it keeps the set available, crashes count from the start of the move. Test:
-/// `ordinal_spare_does_not_hide_the_crashes_of_a_desired_group`.
+/// out, and while it keeps the set available, crashes count from the start of the move.
+// Test: `ordinal_spare_does_not_hide_the_crashes_of_a_desired_group`.
 fn crash_loop(
     snapshot: &LwsSnapshot,
     summary: &StatusSummary,

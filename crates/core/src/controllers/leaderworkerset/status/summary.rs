@@ -61,7 +61,8 @@ pub(crate) struct StatusSummary {
 
 impl StatusSummary {
     /// Reports a rollout that waits for a move as incomplete, but without `UpdateInProgress`, which
-    /// would end that move. Test: `new_template_waits_for_a_move_without_a_deadline`.
+    /// would end that move.
+    // Test: `new_template_waits_for_a_move_without_a_deadline`.
     pub fn await_surge_eviction(&mut self) {
         self.awaits_surge_eviction = true;
         self.is_update_done = false;

@@ -136,8 +136,8 @@ fn describe(
     )
 }
 
-/// Describes the wait of a marked group. It names the end as a time, which needs no updates. Test:
-/// `drain_without_room_is_reported_with_its_cost`.
+/// Describes the wait of a marked group. It names the end as a time, which needs no updates.
+// Test: `drain_without_room_is_reported_with_its_cost`.
 fn describe_wait(surge_evictions: &SurgeEvictions, group: &EvictionCandidate) -> Option<String> {
     let (name, wait) = (&group.leader.key().name, surge_evictions.wait.as_secs());
     let Some(capacity) = surge_evictions.surge_group_lacks() else {
@@ -166,7 +166,8 @@ fn is_down(surge_evictions: &SurgeEvictions) -> bool {
             .all(|it| it.available_at.is_none())
 }
 
-/// Describes a move for which no eviction waits. Test: `end_of_a_move_says_what_serves_and_why`.
+/// Describes a move for which no eviction waits.
+// Test: `end_of_a_move_says_what_serves_and_why`.
 fn describe_end(surge_evictions: &SurgeEvictions, now: Timestamp) -> String {
     if is_down(surge_evictions) {
         // A group that can load is the first to serve again.

@@ -4,7 +4,7 @@
 //! all later leaders from its new template. So the rollout is *parked*: the write that removes the
 //! last groups restores the template that served. The leader workload gets the new one again after
 //! it has been scaled up, as if the template had changed during the stop.
-//! Test: `stopped_rollout_keeps_the_old_template_through_0_replicas`.
+// Test: `stopped_rollout_keeps_the_old_template_through_0_replicas`.
 
 use jiff::Timestamp;
 use lws_api::names::label;
@@ -14,8 +14,8 @@ use super::cause::StopCause;
 use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::model::Kind;
 
-/// Returns the key of the old revision to keep, and the cause of the stop. Returns `None` unless the
-/// rollout is stopped and has no groups, or is about to have none.
+/// Returns the key of the old revision to keep, and the cause of the stop. Returns `None` unless
+/// the rollout is stopped and has no groups, or is about to have none.
 pub(crate) fn decide<'a>(context: &LwsContext<'a>, now: Timestamp) -> Option<(&'a str, StopCause)> {
     let key = revision_to_keep(context).filter(|key| *key != context.revision.key)?;
     let no_groups = NewGroups {

@@ -16,15 +16,16 @@ use crate::controllers::leaderworkerset::stop::cause::StopCause;
 use crate::controllers::leaderworkerset::stop::old_template;
 use crate::status::template_check::Rejection;
 
-/// The template that a reconcile applies, and the reason. If several variants apply, the first wins.
+/// The template that a reconcile applies, and the reason. If several variants apply, the first
+/// wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TemplateSource {
     /// The previous template, because the spec has a value that this version does not support.
     PreviousBecauseUnsupported,
     /// The old template of a stopped rollout, so that a scale-up from 0 replicas starts old groups.
     OldAtZeroReplicas(StopCause),
-    /// The template of the [stable revision](crate::policies::capacity::StableRevision), which needs a group
-    /// while the revision of the spec is failing.
+    /// The template of the [stable revision](crate::policies::capacity::StableRevision), which
+    /// needs a group while the revision of the spec is failing.
     Stable,
     /// The previous template, because the rollout waits until an eviction has its replacement.
     PreviousDuringEviction {

@@ -19,8 +19,8 @@ use crate::resources::group_size;
 /// selector that has more than 1,000 terms.
 const MAX_LISTED: usize = 900;
 /// The maximum number of serving groups that a selector lists. A larger set nearly always has a
-/// group that is starting, and would write a long list for each. Test:
-/// `large_set_lists_the_groups_that_do_not_serve`.
+/// group that is starting, and would write a long list for each.
+// Test: `large_set_lists_the_groups_that_do_not_serve`.
 const MAX_SERVING_LISTED: usize = 100;
 
 /// The groups that one budget counts: those of a LeaderWorkerSet, or those of one role of a
@@ -44,7 +44,7 @@ pub(super) struct KeyedGroup {
     key: String,
     pub members: Vec<Arc<Pod>>,
     /// The pods that only copy the labels. A PodDisruptionBudget counts them like members.
-    /// Test: `leaving_groups_and_stray_pods_neither_add_nor_take_a_disruption`.
+    // Test: `leaving_groups_and_stray_pods_neither_add_nor_take_a_disruption`.
     non_members: Vec<Arc<Pod>>,
     ignored: IgnoredContainers,
 }
@@ -99,8 +99,8 @@ impl Scope {
     /// `minAvailable` is the number of groups that must stay serving, plus the
     /// [reserve](KeyedGroup::reserve) of every selected group. Each serving group then adds one
     /// allowed disruption and no other group adds any, however these groups change before the next
-    /// update. For example, 4 groups of 2 pods with `maxUnavailable: 1` need 3 + 4 = 7 pods. Test:
-    /// `stale_budget_never_allows_more_than_the_policy_and_a_current_one_no_less`.
+    /// update. For example, 4 groups of 2 pods with `maxUnavailable: 1` need 3 + 4 = 7 pods.
+    // Test: `stale_budget_never_allows_more_than_the_policy_and_a_current_one_no_less`.
     pub fn spec(
         &self,
         replicas: u32,
@@ -219,8 +219,8 @@ impl Scope {
     }
 
     /// Returns the LeaderWorkerSets that the selector has to name. The pods of a deleted child keep
-    /// the labels of their role, and would count until they have exited. Test:
-    /// `role_has_one_budget_for_all_its_children`.
+    /// the labels of their role, and would count until they have exited.
+    // Test: `role_has_one_budget_for_all_its_children`.
     fn listed_sets(&self) -> Vec<&str> {
         if self.labels.contains_key(label::NAME) || self.sets.len() > MAX_LISTED {
             return Vec::new();
@@ -256,11 +256,12 @@ impl KeyedGroup {
     }
 
     /// Returns whether the group [is serving](crate::model::Health::is_serving).
-    /// Test: `group_that_waits_to_be_recreated_takes_the_disruption`.
     ///
     /// A worker may be unready because of an ignored container. Its leader stays ready then, so a
     /// budget that counted the group as unavailable would allow no eviction, not even of this
-    /// group. Test: `group_counts_as_whole_while_only_an_ignored_container_of_a_worker_is_down`.
+    /// group.
+    // Tests: `group_that_waits_to_be_recreated_takes_the_disruption`,
+    // `group_counts_as_whole_while_only_an_ignored_container_of_a_worker_is_down`.
     fn is_serving(&self) -> bool {
         let pods: Vec<&Pod> = self.members.iter().map(Arc::as_ref).collect();
         self.leader().is_some_and(|leader| {

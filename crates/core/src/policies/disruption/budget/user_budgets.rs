@@ -91,7 +91,7 @@ impl<'a> UserBudgets<'a> {
 
     /// Returns whether the controller's budget has to leave out all of `group`, because a user's
     /// budget selects one of its [`own_members`](Self::own_members).
-    /// Test: `budget_selects_the_pods_that_users_budgets_leave`.
+    // Test: `budget_selects_the_pods_that_users_budgets_leave`.
     pub fn is_excluded(&self, group: &KeyedGroup) -> bool {
         group
             .members
@@ -99,8 +99,8 @@ impl<'a> UserBudgets<'a> {
             .any(|pod| self.is_own_member(pod) && self.count(pod) > 0)
     }
 
-    /// Returns a pod that is selected by no budget or by several although the controller's leaves pods
-    /// out, and the number of those budgets.
+    /// Returns a pod that is selected by no budget or by several although the controller's leaves
+    /// pods out, and the number of those budgets.
     pub fn miscovered_pod<'s>(&self, scope: &'s Scope) -> Option<(&'s Pod, usize)> {
         for group in &scope.groups {
             let is_excluded = self.is_excluded(group);

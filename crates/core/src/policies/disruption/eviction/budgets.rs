@@ -58,7 +58,7 @@ impl<'a> Budgets<'a> {
     }
 
     /// Decides about `pod`, a member of `group`. `stored` has all its labels, if they were read.
-    /// Test: `budget_of_the_user_counts_every_eviction_of_a_worker_that_it_selects`.
+    // Test: `budget_of_the_user_counts_every_eviction_of_a_worker_that_it_selects`.
     pub fn counting(
         &self,
         group: &Members,
@@ -123,8 +123,8 @@ impl<'a> Budgets<'a> {
     }
 
     /// Returns the number of groups that may go at once under the policies of the sets in which
-    /// `selector` can match a pod. It is known to match `pod`. Test:
-    /// `budget_of_the_user_is_compared_only_with_the_policies_of_sets_that_it_can_select`.
+    /// `selector` can match a pod. It is known to match `pod`.
+    // Test: `budget_of_the_user_is_compared_only_with_the_policies_of_sets_that_it_can_select`.
     fn evictable_groups(&self, selector: &PodSelector, pod: &Pod) -> i32 {
         let (cache, namespace) = (self.cache, &*self.lws.key().namespace);
         let labels = MemberLabels::of(self.lws);

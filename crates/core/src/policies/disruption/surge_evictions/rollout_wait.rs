@@ -1,7 +1,8 @@
 //! Makes a rollout that has not begun wait for a move whose spare has its nodes.
 //!
 //! A rollout would remove that spare. If a bad revision then took its nodes, the evicted group
-//! would find none. Test: `bad_rollout_begins_after_the_move`.
+//! would find none.
+// Test: `bad_rollout_begins_after_the_move`.
 
 use std::time::Duration;
 
@@ -15,9 +16,9 @@ use crate::model::recovery::ROLLOUT_TOLERANCE;
 use crate::status::conditions::{PROGRESSING, STALLED, UPDATE_IN_PROGRESS, find, find_true};
 
 impl SurgeEvictions {
-    /// Returns the delay until the wait of a new template for a move can end, or `None`
-    /// if its rollout may begin. `conditions` are those of the set that has the new template.
-    /// Test: `rollout_waits_only_for_a_move_whose_spare_has_its_nodes`.
+    /// Returns the delay until the wait of a new template for a move can end, or `None` if its
+    /// rollout may begin. `conditions` are those of the set that has the new template.
+    // Test: `rollout_waits_only_for_a_move_whose_spare_has_its_nodes`.
     pub(crate) fn rollout_wait(
         &self,
         conditions: &[Condition],
@@ -63,7 +64,7 @@ impl SurgeEvictions {
     ///
     /// A move leaves `Progressing` false, and a new template makes it true. After a failed rollout
     /// it is true already, and the wait ends `UpdateInProgress` instead.
-    /// Test: `tag_is_corrected_while_the_spare_loads`.
+    // Test: `tag_is_corrected_while_the_spare_loads`.
     fn edited_at(&self, conditions: &[Condition]) -> Option<Timestamp> {
         if self.is_beside_failed_rollout {
             return None;

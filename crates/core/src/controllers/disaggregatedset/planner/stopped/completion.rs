@@ -2,7 +2,8 @@
 //!
 //! For example, the new prefill role is broken, and `maxUnavailable` has let the only old decode
 //! group go. The old prefill is ready, but the old revision does not serve until decode runs in it
-//! again. Test: `stalled_rollout_returns_retired_engines_to_the_old_revision`.
+//! again.
+// Test: `stalled_rollout_returns_retired_engines_to_the_old_revision`.
 
 use std::iter::zip;
 
@@ -21,7 +22,7 @@ pub(super) struct Completion<'a> {
 impl<'a> Completion<'a> {
     /// Picks the longest-running revision that can be completed, unless one is complete. After a
     /// rollback there is none, because the user has rejected the revisions after the target.
-    /// Test: `old_revision_gets_back_the_role_that_the_rollout_has_retired`.
+    // Test: `old_revision_gets_back_the_role_that_the_rollout_has_retired`.
     pub fn find(slice: &'a RunningSlice) -> Option<Self> {
         let is_complete = |revision: &RunningRevision| {
             slice.serves(revision) && empty_roles(slice, revision).is_empty()
@@ -51,7 +52,7 @@ impl<'a> Completion<'a> {
     ///
     /// The target shrinks first, and the old revision grows in the next reconcile. So `maxSurge`
     /// holds if a write fails, and the old groups find room on a full cluster.
-    /// Test: `paused_target_gives_up_at_most_one_group_while_its_router_is_down`.
+    // Test: `paused_target_gives_up_at_most_one_group_while_its_router_is_down`.
     pub fn replicas(&self, role: usize) -> Vec<u64> {
         let has_shrunk = |role: &usize| self.target_replicas(*role) == self.kept(*role);
         let may_grow = self.empty_roles.iter().all(has_shrunk);
@@ -70,7 +71,7 @@ impl<'a> Completion<'a> {
 
     /// Checks whether the old revision still runs, and lacks nothing but its empty roles. Otherwise
     /// it would not serve with the added groups either.
-    /// Test: `old_revision_gets_back_the_role_that_the_rollout_has_retired`.
+    // Test: `old_revision_gets_back_the_role_that_the_rollout_has_retired`.
     fn other_roles_are_ready(&self) -> bool {
         let required = self.slice.required_roles(self.old);
         self.old
@@ -78,7 +79,7 @@ impl<'a> Completion<'a> {
     }
 
     /// Checks whether each empty role can have an old group next to those that the target keeps.
-    /// Test: `old_revision_gets_back_the_role_that_the_rollout_has_retired`.
+    // Test: `old_revision_gets_back_the_role_that_the_rollout_has_retired`.
     fn fits_max_surge(&self) -> bool {
         self.empty_roles.iter().all(|&role| {
             let total: u64 = self.slice.counts(role).map(|it| it.replicas).sum();
@@ -104,8 +105,8 @@ impl<'a> Completion<'a> {
     }
 
     /// Returns the groups of an empty role without which the target could not recover.
-    /// Tests: `old_revision_gets_back_the_role_that_the_rollout_has_retired`,
-    /// `old_revision_gets_the_role_that_was_scaled_up_from_0`.
+    // Tests: `old_revision_gets_back_the_role_that_the_rollout_has_retired`,
+    // `old_revision_gets_the_role_that_was_scaled_up_from_0`.
     fn needed_by_broken_target(&self, role: usize) -> u64 {
         let Some(target) = self.target() else {
             return 0;

@@ -36,13 +36,14 @@ pub struct RunningRevision {
 
 impl RunningSlice {
     /// Checks whether every role that `revision` requires has a ready group. Groups of the target
-    /// count only once they are committed. Test: `target_grows_only_once_its_groups_are_committed`.
+    /// count only once they are committed.
+    // Test: `target_grows_only_once_its_groups_are_committed`.
     pub fn serves(&self, revision: &RunningRevision) -> bool {
         revision.serves_with(self.required_roles(revision))
     }
 
     /// Checks whether every ready group is committed, so that it is known which groups serve.
-    /// Test: `scale_down_waits_until_the_last_write_is_observed`.
+    // Test: `scale_down_waits_until_the_last_write_is_observed`.
     pub fn is_settled(&self) -> bool {
         let mut counts = self.revisions.iter().flat_map(|r| r.roles.iter().flatten());
         !counts.any(|counts| counts.has_unobserved_write())
@@ -64,7 +65,7 @@ impl RunningSlice {
     }
 
     /// Returns the part of an added role's `desired` groups that removed roles no longer cover.
-    /// Test: `renamed_role_keeps_its_groups_and_its_new_name_only_its_share`.
+    // Test: `renamed_role_keeps_its_groups_and_its_new_name_only_its_share`.
     fn new_name_share(&self, desired: u64) -> u64 {
         let mut share = desired;
         for (role, in_spec) in self.desired.iter().enumerate() {
@@ -82,7 +83,7 @@ impl RunningSlice {
     }
 
     /// Lists the roles without which `revision` cannot serve.
-    /// Test: `revision_serves_without_a_role_that_is_scaled_to_0`.
+    // Test: `revision_serves_without_a_role_that_is_scaled_to_0`.
     pub(super) fn required_roles(&self, revision: &RunningRevision) -> impl Iterator<Item = usize> {
         self.desired
             .iter()

@@ -353,7 +353,8 @@ fn restore_previous_template(slice: &mut SliceModel) {
     }
 }
 
-/// Gives the old groups of renamed roles their new names, because the limits apply to both together.
+/// Gives the old groups of renamed roles their new names, because the limits apply to both
+/// together.
 fn rename_old_groups(slice: &mut SliceModel) {
     let rollout = slice.rollout();
     slice.old = Renames::find(&rollout).with_new_names(&rollout).old;

@@ -12,7 +12,8 @@ use super::*;
 /// - `empty` has no children.
 /// - `old` serves with the old revision, and `down` has lost a group of it.
 /// - `trial` has replaced its groups with new ones that do not serve.
-/// - `unscheduled` is like `trial`, but the new groups find no room. In `loading`, only one finds none.
+/// - `unscheduled` is like `trial`, but the new groups find no room. In `loading`, only one finds
+///   none.
 /// - `ready` has new groups that serve, next to the old ones.
 /// - `updated` serves with the target alone, and `failed` has lost a group of it.
 fn slices(states: &str) -> Vec<Slice> {

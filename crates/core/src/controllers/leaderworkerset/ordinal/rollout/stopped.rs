@@ -64,7 +64,7 @@ struct StoppedRollout<'a> {
 
 impl StoppedRollout<'_> {
     /// Returns whether a scale-up uses the new revision. It has to be the only one that serves.
-    /// Test: `paused_rollout_adds_new_groups_only_if_the_old_revision_is_down`.
+    // Test: `paused_rollout_adds_new_groups_only_if_the_old_revision_is_down`.
     fn adds_new_groups(self) -> bool {
         let old_serves = count(
             self.rollout.groups,

@@ -51,7 +51,7 @@ impl StartOrder {
 }
 
 /// Returns whether both limits are above 0, for `lws` or for one of its sub-roles.
-/// Test: `limits_of_sub_roles_override_those_of_their_child`.
+// Test: `limits_of_sub_roles_override_those_of_their_child`.
 fn has_surge_and_unavailable(lws: &Lws, limits: RolloutLimits, cache: &Cache) -> bool {
     let roles = parent(lws, cache).map_or(&[][..], |ds| &ds.spec.roles);
     let role = roles
@@ -170,7 +170,8 @@ fn freed_by_role(child: &Lws, old: &[&Lws], cache: &Cache) -> u32 {
 }
 
 /// Returns whether a new child lacks groups. One that has them all may be waiting for another role
-/// to catch up. Test: `role_waits_neither_for_one_that_is_ready_nor_for_another_slice`.
+/// to catch up.
+// Test: `role_waits_neither_for_one_that_is_ready_nor_for_another_slice`.
 fn needs_capacity(child: &Lws, old: &[&Lws], cache: &Cache) -> bool {
     match child.spec.replicas() {
         // The children are scaled one after the other, so its first groups are about to follow.
@@ -182,7 +183,7 @@ fn needs_capacity(child: &Lws, old: &[&Lws], cache: &Cache) -> bool {
 
 /// Returns whether a child runs the latest ControllerRevision of its DisaggregatedSet. The age of
 /// the children cannot tell, because a rollback returns to older ones.
-/// Test: `groups_of_an_old_child_recover_in_any_order`.
+// Test: `groups_of_an_old_child_recover_in_any_order`.
 fn has_target_revision(child: &Lws, cache: &Cache) -> bool {
     let (Some(ds), Some(owner)) = (child.meta.ds_key(), &child.meta.controller_ref) else {
         return false;
@@ -202,7 +203,7 @@ fn has_target_revision(child: &Lws, cache: &Cache) -> bool {
 /// as much, and old roles are scaled down in proportion. So `child` may reach the fraction that the
 /// other role frees next. For example, 2 of 8 new prefill groups are placed, with
 /// `maxUnavailable: 2`. Prefill frees 4/8 next, so 2 of 4 decode groups may start.
-/// Test: `role_does_not_take_the_room_that_another_frees`.
+// Test: `role_does_not_take_the_room_that_another_frees`.
 fn limit_from_role(child: &Lws, other: &Lws, cache: &Cache) -> Option<u32> {
     let template = NewTemplate::observe(other, cache);
     let groups = template.map_or_else(Vec::new, |template| template.groups(other, cache));
@@ -283,7 +284,7 @@ impl NewTemplate {
 
     /// Counts the old groups that the workload keeps. A failed one counts even while it has no
     /// leader, because its room is not free for a new group.
-    /// Test: `failed_group_recovers_ahead_of_the_new_groups_that_wait`.
+    // Test: `failed_group_recovers_ahead_of_the_new_groups_that_wait`.
     fn old_groups(&self, lws: &Lws, cache: &Cache) -> u32 {
         let existing = count(self.old_leaders(lws, cache));
         match lws.spec.group_identity() {
@@ -370,7 +371,7 @@ impl StartedGroups {
 /// With `startupPolicy: LeaderReady`, a group asks for most of its room only once its leader has
 /// loaded. Always waiting for that would cancel the surge. Never waiting would let the leaders take
 /// the nodes of each other's workers.
-/// Test: `loading_leader_delays_the_next_group_only_on_a_full_cluster`.
+// Test: `loading_leader_delays_the_next_group_only_on_a_full_cluster`.
 fn had_free_capacity(lws: &Lws, groups: &[Members]) -> bool {
     let began = match find_true(&lws.status.conditions, UPDATE_IN_PROGRESS) {
         Some(updating) => Some(updating.last_transition_time.0),

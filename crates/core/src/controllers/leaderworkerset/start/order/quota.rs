@@ -16,7 +16,7 @@ use crate::plan::denial::LEADER_DENIAL;
 
 /// Returns whether a ResourceQuota rejects a pod of a group that may start, in `lws` or in another
 /// child of its DisaggregatedSet.
-/// Test: `waiting_leaders_give_up_the_quota_that_a_group_ahead_needs`.
+// Test: `waiting_leaders_give_up_the_quota_that_a_group_ahead_needs`.
 pub(crate) fn is_quota_needed(lws: &Lws, cache: &Cache) -> bool {
     let mut rejected = cache.peers_of(lws).filter(|set| set.exceeds_quota());
     rejected.any(|set| {
@@ -36,7 +36,7 @@ fn lacks_startable_leader(lws: &Lws, cache: &Cache) -> bool {
 }
 
 /// Returns whether `lws` has yielded while a set that takes part in yielding exceeds a quota.
-/// Test: `replacement_of_a_yielded_group_is_denied_while_a_quota_is_exceeded`.
+// Test: `replacement_of_a_yielded_group_is_denied_while_a_quota_is_exceeded`.
 pub(crate) fn has_reclaimed_quota(lws: &Lws, cache: &Cache) -> bool {
     reclaims::read(lws).is_some_and(|status| !status.groups.is_empty())
         && cache
@@ -78,7 +78,7 @@ impl LeaderDenial {
     ///
     /// A leader without a controller is the dry run of a template, or is restored from a backup.
     /// Nothing would create it again.
-    /// Test: `only_a_new_leader_that_would_wait_and_is_retried_is_denied`.
+    // Test: `only_a_new_leader_that_would_wait_and_is_retried_is_denied`.
     pub fn message_for(&self, leader: &Value) -> Option<&'static str> {
         let owners = leader.pointer("/metadata/ownerReferences")?.as_array()?;
         let labels = leader.pointer("/metadata/labels")?;
