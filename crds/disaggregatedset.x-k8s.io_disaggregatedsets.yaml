@@ -110,9 +110,9 @@ spec:
                 type: object
               progressDeadlineSeconds:
                 description: >-
-                  Seconds without progress after which a rollout is reported by the Stalled
-                  condition (alpha extension). It is not rolled back. A role's spec can override it.
-                  Unlimited if unset.
+                  Seconds without progress after which the Stalled condition reports a rollout
+                  (alpha extension). The rollout is not rolled back. A role's spec can override this
+                  field. Unlimited if unset.
                 format: int32
                 maximum: 2147483647
                 minimum: 1
@@ -188,8 +188,8 @@ spec:
                           properties:
                             avoidNodes:
                               description: >-
-                                Makes new pods prefer other nodes to those on which groups keep failing (alpha
-                                extension). Enabled by default. Set afterFailures to 0 to disable it.
+                                Makes new pods avoid the nodes on which groups keep failing, if other nodes fit
+                                (alpha extension). Enabled by default. Set afterFailures to 0 to disable it.
                               properties:
                                 afterFailures:
                                   description: >-
@@ -211,10 +211,11 @@ spec:
                               type: object
                             schedulingDeadlineSeconds:
                               description: >-
-                                Seconds that a group may hold nodes or quota while one of its pods gets none
-                                (alpha extension). It can then be recreated, so that another such group in the
-                                namespace gets the room. Set it above the time to provision a node. Defaults to 300.
-                                0 disables it, and the yields of a new revision that cannot serve.
+                                Seconds that a group may occupy nodes or quota while one of its pods cannot be
+                                scheduled (alpha extension). The group can then be recreated, so that another
+                                partially scheduled group in the namespace gets the capacity. Set it above the time
+                                to provision a node. Defaults to 300. 0 disables the deadline, and also the
+                                reclaiming of capacity from a new revision that cannot serve.
                               format: int32
                               maximum: 2147483647
                               minimum: 0
@@ -222,16 +223,16 @@ spec:
                           type: object
                         disruptionPolicy:
                           description: >-
-                            Limits how many groups evictions, such as those of a node drain, can disrupt at
-                            once (alpha extension). The controller creates a PodDisruptionBudget for it. In
-                            a DisaggregatedSet, it counts the role's groups in all slices. An empty object
-                            allows one group at a time.
+                            Limits the number of groups that evictions, such as those of a node drain, can
+                            disrupt at once (alpha extension). The controller creates a PodDisruptionBudget
+                            for it. In a DisaggregatedSet, it counts the role's groups in all slices. An empty
+                            object allows one group at a time.
                           properties:
                             maxUnavailable:
                               anyOf:
                               - type: integer
                               - type: string
-                              description: "Maximum unavailable groups after an eviction (alpha extension): a number, or a percentage of replicas (rounded up). Cannot be combined with minAvailable. Defaults to 1 if neither is set. 100% allows every eviction. A slice that can leave its topology domain only as a whole counts as one."
+                              description: "Maximum unavailable groups after an eviction (alpha extension): a number, or a percentage of replicas (rounded up). Cannot be combined with minAvailable. Defaults to 1 if neither is set. 100% allows every eviction. If a DisaggregatedSet slice can only leave its topology domain as a whole, its groups count as one."
                               x-kubernetes-int-or-string: true
                             minAvailable:
                               anyOf:
@@ -242,10 +243,10 @@ spec:
                             waitForReplacementSeconds:
                               description: >-
                                 Maximum seconds for which the eviction of a ready group is refused while a
-                                spare group starts in its place (alpha extension). Set it above the time to provision
+                                surge group starts in its place (alpha extension). Set it above the time to provision
                                 nodes and load the model, and below the timeout of the drain. By default, a
-                                group is replaced only after its eviction. An Ordinal group also gets a spare while a
-                                stuck pod or a lost node holds its name.
+                                group is replaced only after its eviction. An Ordinal group also gets a surge group
+                                while a stuck pod or a lost node blocks its replacement.
                               format: int32
                               maximum: 2147483647
                               minimum: 1
@@ -259,37 +260,48 @@ spec:
                           properties:
                             crashGracePeriodSeconds:
                               description: >-
-                                Termination grace period for the pods of a group that fails because a container
-                                restarted, a deadline passed or a node was lost, if shorter than their own
-                                (alpha extension). Pods on a lost node keep their own period, as do all pods in
-                                rollouts, scale-downs, deletions and evictions. Defaults to 2. 0 disables it.
+                                Termination grace period in seconds for the pods of a group that fails because
+                                a container restarted, a deadline passed or a node was lost (alpha extension). It
+                                applies only if it is shorter than the pod's own period. It does not apply to
+                                pods on a lost node, or in rollouts, scale-downs, deletions and evictions. Defaults
+                                to 2. 0 disables it.
                               format: int32
                               maximum: 2147483647
                               minimum: 0
                               type: integer
                             nodeLost:
-                              description: "Response when a node that runs a pod of the group is lost (alpha extension): its Ready condition is not True. By default, the group is recreated after 30 seconds, if it can be replaced without that node."
+                              description: >-
+                                Response when a node that runs a pod of the group is lost, meaning that its
+                                Ready condition is not True (alpha extension). By default, the group is recreated
+                                after 30 seconds, if it can be replaced without that node.
                               properties:
                                 afterSeconds:
                                   description: >-
                                     Seconds that a node may be not Ready or deleted before the groups with a pod on
                                     it are recreated (alpha extension). This does not count toward maxGroupRestarts.
                                     Defaults to 30, or to 0 with restartPolicy None. 0 disables it. If unset, a
-                                    group that has not failed stays while it cannot be replaced, as an Ordinal one cannot
-                                    without forceDeleteAfterSeconds.
+                                    group that has not otherwise failed is recreated only if it can be replaced. For an
+                                    Ordinal group, that requires forceDeleteAfterSeconds.
                                   format: int32
                                   maximum: 2147483647
                                   minimum: 0
                                   type: integer
                                 forceDeleteAfterSeconds:
-                                  description: "Seconds after the end of its grace period at which a terminating pod is force-deleted if its node is unreachable (alpha extension): Ready is Unknown. The pod's containers may still be running. Disabled if unset."
+                                  description: >-
+                                    Seconds after the end of its grace period at which a terminating pod is
+                                    force-deleted, if the Ready condition of its node is Unknown (alpha extension). The
+                                    pod's containers may still be running. Disabled if unset.
                                   format: int32
                                   maximum: 2147483647
                                   minimum: 0
                                   type: integer
                               type: object
                             rules:
-                              description: "Actions for container restarts and pod deletions (alpha extension). Each failure gets the action of the first matching rule, or else RecreateGroup. If several are observed together, the first of these actions applies: FailGroup, RecreateGroup, RecreateGroupAndIgnoreMaxRestarts, Ignore."
+                              description: >-
+                                Actions for container restarts and pod deletions (alpha extension). Each
+                                failure gets the action of the first matching rule, or else RecreateGroup. For
+                                simultaneous failures, the order of precedence is FailGroup, RecreateGroup,
+                                RecreateGroupAndIgnoreMaxRestarts, Ignore.
                               items:
                                 description: An action for the failures that meet all requirements of the rule.
                                 properties:
@@ -378,8 +390,8 @@ spec:
                             startupDeadlineSeconds:
                               description: >-
                                 Seconds that a group may take to become ready, counted from when all its pods
-                                are bound to nodes (alpha extension). The group is then recreated, in sequence
-                                with others that are late too. Unlimited if unset.
+                                are bound to nodes (alpha extension). The group is then recreated. Several overdue
+                                groups are recreated in sequence. Unlimited if unset.
                               format: int32
                               maximum: 2147483647
                               minimum: 1
@@ -387,8 +399,8 @@ spec:
                             unreadyDeadlineSeconds:
                               description: >-
                                 Seconds that a pod may be unready after its group was ready once (alpha
-                                extension). The group is then recreated, in sequence with others that are unready too.
-                                Defaults to 120. 0 disables it.
+                                extension). The group is then recreated. Several unready groups are recreated in
+                                sequence. Defaults to 120. 0 disables it.
                               format: int32
                               maximum: 2147483647
                               minimum: 0
@@ -4457,7 +4469,7 @@ spec:
                                   type: object
                               type: object
                             maxGroupRestarts:
-                              description: "Number of times a group can be recreated after failures (alpha). The next failure stops it: its pods terminate and are not replaced until `kubectl lws recover` or a rollout. Unlimited if unset."
+                              description: "Number of times a group can be recreated after failures (alpha). The next failure stops the group: its pods terminate and are not replaced until `kubectl lws recover` or a rollout. Unlimited if unset."
                               format: int32
                               maximum: 2147483647
                               minimum: 0
@@ -8876,10 +8888,10 @@ spec:
                           type: string
                         progressDeadlineSeconds:
                           description: >-
-                            Seconds without progress after which a rollout is reported by the Stalled
-                            condition (alpha extension). It is not rolled back, but replaces no further group
-                            until its new groups are available. With maxUnavailable 0, a failing revision gives
-                            way to the old one before the deadline. Unlimited if unset.
+                            Seconds without progress after which the Stalled condition reports a rollout
+                            (alpha extension). The rollout is not rolled back, but replaces no further group
+                            until its new groups are available. With maxUnavailable 0, the old revision can
+                            reclaim the capacity of a failing revision before the deadline. Unlimited if unset.
                           format: int32
                           maximum: 2147483647
                           minimum: 1
@@ -9300,10 +9312,10 @@ spec:
                     default: 2
                     description: >-
                       Seconds for which replica changes of a role's sub-roles are collected and then
-                      applied together, so that groups move between them without a restart (alpha,
-                      newer than upstream v1.0.0). Applies to roles with several sub-roles of which at
-                      least one is External, but not during a rollout or when a sub-role is scaled up from
-                      0. Defaults to 2; 0 disables the delay.
+                      applied together, so that groups switch sub-roles without a restart (alpha, newer
+                      than upstream v1.0.0). Applies to roles with several sub-roles, at least one of
+                      them External. Does not apply during a rollout, or when a sub-role is scaled up
+                      from 0. Defaults to 2; 0 disables the delay.
                     format: int32
                     maximum: 60
                     minimum: 0
@@ -9349,7 +9361,7 @@ spec:
                 description: >-
                   Conditions of type Available, Progressing, SubRolesAssigned,
                   MinimumReplicasAvailable (newer than upstream v1.0.0), Reconciling, Stalled, Paused,
-                  ReplicaFailure, DisruptionProtected, Moving, NodeLost, PodsFailing, PodsStuck,
+                  ReplicaFailure, DisruptionProtected, SurgeEviction, NodeLost, PodsFailing, PodsStuck,
                   RecreationDelayed and UnsupportedFields.
                 items:
                   properties:
@@ -9403,7 +9415,9 @@ spec:
                 maximum: 2147483647
                 type: integer
               dryRunFailure:
-                description: Present while the dry run of the template in the spec fails (alpha extension).
+                description: >-
+                  Present while a server-side dry run of the pod templates in the spec fails
+                  (alpha extension).
                 properties:
                   firstErrorTime:
                     description: Time since which the dry run has been denied or has had server errors.
@@ -9420,29 +9434,30 @@ spec:
                 type: object
               nodeFailures:
                 additionalProperties:
-                  description: A failure that counts against nodes.
+                  description: A group failure that counts toward avoiding nodes.
                   properties:
                     failedStart:
                       description: >-
-                        The group had not become ready. Such a failure stops counting against a node
-                        once a group becomes available there.
+                        Whether the group failed before it became ready. If so, the failure stops
+                        counting against a node once a group becomes available on that node.
                       type: boolean
                     node:
                       description: >-
-                        Node of the pod that was rejected or that alone did not start. Beside nodes, it
-                        is the node of a worker that exited first.
+                        Node of the pod that the kubelet rejected, or of the only pod that did not
+                        start. If nodes is also set, the node of the worker that exited first.
                       type: string
                     nodes:
                       description: >-
-                        Nodes of the group. One of them may be the cause, or none. Absent if Kubernetes
-                        has named the pod that failed, so that the failure counts only against node.
+                        Nodes of the failed group, any of which may be the cause. Absent if Kubernetes
+                        identified the faulty pod. The failure then counts only against the node of that
+                        pod.
                       items:
                         type: string
                       maxItems: 100
                       type: array
                       x-kubernetes-list-type: atomic
                     pod:
-                      description: Name of the pod in which the failure showed.
+                      description: Name of the pod in which the failure was observed.
                       type: string
                     reason:
                       description: >-
@@ -9451,8 +9466,8 @@ spec:
                       type: string
                     revision:
                       description: >-
-                        Revision of the group, as long as it has never had an available group. The
-                        failure then steers only the pods of that revision.
+                        Revision of the group, set only while that revision has never been available.
+                        Only pods of that revision then avoid the nodes.
                       type: string
                     time:
                       description: Time from which avoidNodes.forSeconds is measured.
@@ -9465,8 +9480,8 @@ spec:
                       type: string
                   type: object
                 description: >-
-                  Failures that count against nodes, by the UID of the rejected pod or of the
-                  failed group's leader (alpha extension).
+                  Failures that count toward avoiding nodes, keyed by the UID of the rejected pod
+                  or of the failed group's leader (alpha extension).
                 type: object
               observedGeneration:
                 default: 0
@@ -9486,9 +9501,9 @@ spec:
                   properties:
                     availableReplicas:
                       description: >-
-                        Number of groups that have been ready for minReadySeconds, and whose slice and
-                        revision have a ready group of every role and sub-role that is not scaled to 0
-                        (newer than upstream v1.0.0).
+                        Number of groups that have been ready for minReadySeconds (newer than upstream
+                        v1.0.0). A group counts only if, in its slice and revision, every role and
+                        sub-role with replicas has a ready group.
                       format: int32
                       maximum: 2147483647
                       type: integer
@@ -9524,9 +9539,9 @@ spec:
                         properties:
                           availableReplicas:
                             description: >-
-                              Number of groups that have been ready for minReadySeconds, and whose slice and
-                              revision have a ready group of every role and sub-role that is not scaled to 0
-                              (newer than upstream v1.0.0).
+                              Number of groups that have been ready for minReadySeconds (newer than upstream
+                              v1.0.0). A group counts only if, in its slice and revision, every role and
+                              sub-role with replicas has a ready group.
                             format: int32
                             maximum: 2147483647
                             type: integer
@@ -9612,7 +9627,7 @@ spec:
                   scaled:
                     description: >-
                       Whether the set was scaled since the last progress. Scaling changes the score,
-                      so only a rise above ready or available then counts as progress.
+                      so progress is then measured by the fields ready and available.
                     type: boolean
                   score:
                     description: >-
@@ -9626,9 +9641,8 @@ spec:
                 type: object
               state:
                 description: >-
-                  Most urgent fact about the set as one word, such as Available, RollingOut or
-                  NotServing. It is for display, so automation should read the conditions (alpha
-                  extension).
+                  One-word summary of the set's state, such as Available, RollingOut or
+                  NotServing (alpha extension). It is for display, so automation should read the conditions.
                 type: string
               updatedReplicas:
                 default: 0
@@ -9640,8 +9654,8 @@ spec:
                 type: integer
               waitingSlices:
                 description: >-
-                  Indexes of the slices (copies of all roles) that wait for others before their
-                  update begins (alpha extension).
+                  Indexes of the slices (copies of all roles) whose update waits for other slices
+                  to finish (alpha extension).
                 items:
                   format: int32
                   maximum: 2147483647

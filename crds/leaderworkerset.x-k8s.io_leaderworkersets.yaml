@@ -83,8 +83,8 @@ spec:
                 properties:
                   avoidNodes:
                     description: >-
-                      Makes new pods prefer other nodes to those on which groups keep failing (alpha
-                      extension). Enabled by default. Set afterFailures to 0 to disable it.
+                      Makes new pods avoid the nodes on which groups keep failing, if other nodes fit
+                      (alpha extension). Enabled by default. Set afterFailures to 0 to disable it.
                     properties:
                       afterFailures:
                         description: >-
@@ -106,10 +106,11 @@ spec:
                     type: object
                   schedulingDeadlineSeconds:
                     description: >-
-                      Seconds that a group may hold nodes or quota while one of its pods gets none
-                      (alpha extension). It can then be recreated, so that another such group in the
-                      namespace gets the room. Set it above the time to provision a node. Defaults to 300.
-                      0 disables it, and the yields of a new revision that cannot serve.
+                      Seconds that a group may occupy nodes or quota while one of its pods cannot be
+                      scheduled (alpha extension). The group can then be recreated, so that another
+                      partially scheduled group in the namespace gets the capacity. Set it above the time
+                      to provision a node. Defaults to 300. 0 disables the deadline, and also the
+                      reclaiming of capacity from a new revision that cannot serve.
                     format: int32
                     maximum: 2147483647
                     minimum: 0
@@ -117,16 +118,16 @@ spec:
                 type: object
               disruptionPolicy:
                 description: >-
-                  Limits how many groups evictions, such as those of a node drain, can disrupt at
-                  once (alpha extension). The controller creates a PodDisruptionBudget for it. In
-                  a DisaggregatedSet, it counts the role's groups in all slices. An empty object
-                  allows one group at a time.
+                  Limits the number of groups that evictions, such as those of a node drain, can
+                  disrupt at once (alpha extension). The controller creates a PodDisruptionBudget
+                  for it. In a DisaggregatedSet, it counts the role's groups in all slices. An empty
+                  object allows one group at a time.
                 properties:
                   maxUnavailable:
                     anyOf:
                     - type: integer
                     - type: string
-                    description: "Maximum unavailable groups after an eviction (alpha extension): a number, or a percentage of replicas (rounded up). Cannot be combined with minAvailable. Defaults to 1 if neither is set. 100% allows every eviction. A slice that can leave its topology domain only as a whole counts as one."
+                    description: "Maximum unavailable groups after an eviction (alpha extension): a number, or a percentage of replicas (rounded up). Cannot be combined with minAvailable. Defaults to 1 if neither is set. 100% allows every eviction. If a DisaggregatedSet slice can only leave its topology domain as a whole, its groups count as one."
                     x-kubernetes-int-or-string: true
                   minAvailable:
                     anyOf:
@@ -137,10 +138,10 @@ spec:
                   waitForReplacementSeconds:
                     description: >-
                       Maximum seconds for which the eviction of a ready group is refused while a
-                      spare group starts in its place (alpha extension). Set it above the time to provision
+                      surge group starts in its place (alpha extension). Set it above the time to provision
                       nodes and load the model, and below the timeout of the drain. By default, a
-                      group is replaced only after its eviction. An Ordinal group also gets a spare while a
-                      stuck pod or a lost node holds its name.
+                      group is replaced only after its eviction. An Ordinal group also gets a surge group
+                      while a stuck pod or a lost node blocks its replacement.
                     format: int32
                     maximum: 2147483647
                     minimum: 1
@@ -154,37 +155,48 @@ spec:
                 properties:
                   crashGracePeriodSeconds:
                     description: >-
-                      Termination grace period for the pods of a group that fails because a container
-                      restarted, a deadline passed or a node was lost, if shorter than their own
-                      (alpha extension). Pods on a lost node keep their own period, as do all pods in
-                      rollouts, scale-downs, deletions and evictions. Defaults to 2. 0 disables it.
+                      Termination grace period in seconds for the pods of a group that fails because
+                      a container restarted, a deadline passed or a node was lost (alpha extension). It
+                      applies only if it is shorter than the pod's own period. It does not apply to
+                      pods on a lost node, or in rollouts, scale-downs, deletions and evictions. Defaults
+                      to 2. 0 disables it.
                     format: int32
                     maximum: 2147483647
                     minimum: 0
                     type: integer
                   nodeLost:
-                    description: "Response when a node that runs a pod of the group is lost (alpha extension): its Ready condition is not True. By default, the group is recreated after 30 seconds, if it can be replaced without that node."
+                    description: >-
+                      Response when a node that runs a pod of the group is lost, meaning that its
+                      Ready condition is not True (alpha extension). By default, the group is recreated
+                      after 30 seconds, if it can be replaced without that node.
                     properties:
                       afterSeconds:
                         description: >-
                           Seconds that a node may be not Ready or deleted before the groups with a pod on
                           it are recreated (alpha extension). This does not count toward maxGroupRestarts.
                           Defaults to 30, or to 0 with restartPolicy None. 0 disables it. If unset, a
-                          group that has not failed stays while it cannot be replaced, as an Ordinal one cannot
-                          without forceDeleteAfterSeconds.
+                          group that has not otherwise failed is recreated only if it can be replaced. For an
+                          Ordinal group, that requires forceDeleteAfterSeconds.
                         format: int32
                         maximum: 2147483647
                         minimum: 0
                         type: integer
                       forceDeleteAfterSeconds:
-                        description: "Seconds after the end of its grace period at which a terminating pod is force-deleted if its node is unreachable (alpha extension): Ready is Unknown. The pod's containers may still be running. Disabled if unset."
+                        description: >-
+                          Seconds after the end of its grace period at which a terminating pod is
+                          force-deleted, if the Ready condition of its node is Unknown (alpha extension). The
+                          pod's containers may still be running. Disabled if unset.
                         format: int32
                         maximum: 2147483647
                         minimum: 0
                         type: integer
                     type: object
                   rules:
-                    description: "Actions for container restarts and pod deletions (alpha extension). Each failure gets the action of the first matching rule, or else RecreateGroup. If several are observed together, the first of these actions applies: FailGroup, RecreateGroup, RecreateGroupAndIgnoreMaxRestarts, Ignore."
+                    description: >-
+                      Actions for container restarts and pod deletions (alpha extension). Each
+                      failure gets the action of the first matching rule, or else RecreateGroup. For
+                      simultaneous failures, the order of precedence is FailGroup, RecreateGroup,
+                      RecreateGroupAndIgnoreMaxRestarts, Ignore.
                     items:
                       description: An action for the failures that meet all requirements of the rule.
                       properties:
@@ -273,8 +285,8 @@ spec:
                   startupDeadlineSeconds:
                     description: >-
                       Seconds that a group may take to become ready, counted from when all its pods
-                      are bound to nodes (alpha extension). The group is then recreated, in sequence
-                      with others that are late too. Unlimited if unset.
+                      are bound to nodes (alpha extension). The group is then recreated. Several overdue
+                      groups are recreated in sequence. Unlimited if unset.
                     format: int32
                     maximum: 2147483647
                     minimum: 1
@@ -282,8 +294,8 @@ spec:
                   unreadyDeadlineSeconds:
                     description: >-
                       Seconds that a pod may be unready after its group was ready once (alpha
-                      extension). The group is then recreated, in sequence with others that are unready too.
-                      Defaults to 120. 0 disables it.
+                      extension). The group is then recreated. Several unready groups are recreated in
+                      sequence. Defaults to 120. 0 disables it.
                     format: int32
                     maximum: 2147483647
                     minimum: 0
@@ -4352,7 +4364,7 @@ spec:
                         type: object
                     type: object
                   maxGroupRestarts:
-                    description: "Number of times a group can be recreated after failures (alpha). The next failure stops it: its pods terminate and are not replaced until `kubectl lws recover` or a rollout. Unlimited if unset."
+                    description: "Number of times a group can be recreated after failures (alpha). The next failure stops the group: its pods terminate and are not replaced until `kubectl lws recover` or a rollout. Unlimited if unset."
                     format: int32
                     maximum: 2147483647
                     minimum: 0
@@ -8771,10 +8783,10 @@ spec:
                 type: string
               progressDeadlineSeconds:
                 description: >-
-                  Seconds without progress after which a rollout is reported by the Stalled
-                  condition (alpha extension). It is not rolled back, but replaces no further group
-                  until its new groups are available. With maxUnavailable 0, a failing revision gives
-                  way to the old one before the deadline. Unlimited if unset.
+                  Seconds without progress after which the Stalled condition reports a rollout
+                  (alpha extension). The rollout is not rolled back, but replaces no further group
+                  until its new groups are available. With maxUnavailable 0, the old revision can
+                  reclaim the capacity of a failing revision before the deadline. Unlimited if unset.
                 format: int32
                 maximum: 2147483647
                 minimum: 1
@@ -9116,8 +9128,9 @@ spec:
                 type: integer
               avoidedNodes:
                 description: >-
-                  Nodes that new pods avoid because of capacityPolicy.avoidNodes. For a role of a
-                  DisaggregatedSet, they are in the status of that object (alpha extension).
+                  Nodes that new pods avoid because of capacityPolicy.avoidNodes (alpha
+                  extension). For a role of a DisaggregatedSet, see the status of the DisaggregatedSet
+                  instead.
                 items:
                   type: string
                 maxItems: 100
@@ -9126,9 +9139,9 @@ spec:
               conditions:
                 description: >-
                   Conditions of type Available, Progressing, UpdateInProgress, Degraded,
-                  Reconciling, Stalled, Paused, ReplicaFailure, QuotaExceeded, DisruptionProtected, Moving,
-                  NodeLost, PodsFailing, PodsStuck, RecreationDelayed, WorkloadSchedulingCreated
-                  and UnsupportedFields.
+                  Reconciling, Stalled, Paused, ReplicaFailure, QuotaExceeded, DisruptionProtected,
+                  SurgeEviction, NodeLost, PodsFailing, PodsStuck, RecreationDelayed,
+                  WorkloadSchedulingCreated and UnsupportedFields.
                 items:
                   properties:
                     lastTransitionTime:
@@ -9175,7 +9188,9 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               dryRunFailure:
-                description: Present while the dry run of the template in the spec fails (alpha extension).
+                description: >-
+                  Present while a server-side dry run of the pod templates in the spec fails
+                  (alpha extension).
                 properties:
                   firstErrorTime:
                     description: Time since which the dry run has been denied or has had server errors.
@@ -9190,12 +9205,22 @@ spec:
                     description: Revision of the template.
                     type: string
                 type: object
+              everAvailableRevisions:
+                description: >-
+                  Revisions that have or recently had an available group (alpha extension). Their
+                  groups take precedence when capacity is scarce. Only their failures make the
+                  pods of other revisions avoid nodes.
+                items:
+                  type: string
+                maxItems: 10
+                type: array
+                x-kubernetes-list-type: atomic
               failingRevisions:
                 description: >-
-                  Revisions whose groups have had nodes and do not start. A new revision that is
-                  failing gives way to the old one (alpha extension).
+                  Revisions whose groups were scheduled but do not start (alpha extension). The
+                  old revision can reclaim the capacity of a failing new revision.
                 items:
-                  description: A revision whose groups have had nodes, and do not start.
+                  description: A revision whose groups were scheduled but do not start.
                   properties:
                     message:
                       default: ""
@@ -9207,7 +9232,7 @@ spec:
                       type: string
                     revision:
                       default: ""
-                      description: The revision, as in the label template-revision-hash.
+                      description: Hash of the revision, as in the template-revision-hash label.
                       type: string
                     time:
                       description: Time since which the revision has been failing.
@@ -9222,29 +9247,30 @@ spec:
                 type: string
               nodeFailures:
                 additionalProperties:
-                  description: A failure that counts against nodes.
+                  description: A group failure that counts toward avoiding nodes.
                   properties:
                     failedStart:
                       description: >-
-                        The group had not become ready. Such a failure stops counting against a node
-                        once a group becomes available there.
+                        Whether the group failed before it became ready. If so, the failure stops
+                        counting against a node once a group becomes available on that node.
                       type: boolean
                     node:
                       description: >-
-                        Node of the pod that was rejected or that alone did not start. Beside nodes, it
-                        is the node of a worker that exited first.
+                        Node of the pod that the kubelet rejected, or of the only pod that did not
+                        start. If nodes is also set, the node of the worker that exited first.
                       type: string
                     nodes:
                       description: >-
-                        Nodes of the group. One of them may be the cause, or none. Absent if Kubernetes
-                        has named the pod that failed, so that the failure counts only against node.
+                        Nodes of the failed group, any of which may be the cause. Absent if Kubernetes
+                        identified the faulty pod. The failure then counts only against the node of that
+                        pod.
                       items:
                         type: string
                       maxItems: 100
                       type: array
                       x-kubernetes-list-type: atomic
                     pod:
-                      description: Name of the pod in which the failure showed.
+                      description: Name of the pod in which the failure was observed.
                       type: string
                     reason:
                       description: >-
@@ -9253,8 +9279,8 @@ spec:
                       type: string
                     revision:
                       description: >-
-                        Revision of the group, as long as it has never had an available group. The
-                        failure then steers only the pods of that revision.
+                        Revision of the group, set only while that revision has never been available.
+                        Only pods of that revision then avoid the nodes.
                       type: string
                     time:
                       description: Time from which avoidNodes.forSeconds is measured.
@@ -9267,8 +9293,8 @@ spec:
                       type: string
                   type: object
                 description: >-
-                  Failures that count against nodes, by the UID of the rejected pod or of the
-                  failed group's leader (alpha extension).
+                  Failures that count toward avoiding nodes, keyed by the UID of the rejected pod
+                  or of the failed group's leader (alpha extension).
                 type: object
               observedGeneration:
                 default: 0
@@ -9284,7 +9310,7 @@ spec:
               recentFailures:
                 description: Latest failures of groups, newest first (alpha extension).
                 items:
-                  description: A failure that caused a group to be recreated or exhausted.
+                  description: A failure that caused a group to be recreated, or stopped until it is recovered.
                   properties:
                     container:
                       description: Name of the container, if one terminated.
@@ -9296,8 +9322,8 @@ spec:
                       type: integer
                     failedStart:
                       description: >-
-                        Whether the group had never been ready. Known only under a policy that records
-                        readiness.
+                        Whether the group had never been ready. Set only if failurePolicy,
+                        capacityPolicy or disruptionPolicy tracks readiness.
                       type: boolean
                     group:
                       description: Index of the group, or its key with groupIdentity Hash.
@@ -9309,7 +9335,9 @@ spec:
                       maxLength: 1024
                       type: string
                     node:
-                      description: Node of the pod. Absent if the leader stands in for an unknown pod of its group.
+                      description: >-
+                        Node of the pod. Absent if the failed pod is unknown, in which case pod names
+                        the leader.
                       type: string
                     pod:
                       description: Name of the pod that failed.
@@ -9328,6 +9356,69 @@ spec:
                 maxItems: 10
                 type: array
                 x-kubernetes-list-type: atomic
+              reclaims:
+                description: >-
+                  Groups that were deleted to reclaim their nodes and quota, under
+                  capacityPolicy.schedulingDeadlineSeconds (alpha extension).
+                properties:
+                  avoidedDomains:
+                    description: >-
+                      Topology domains that were too small for a group that must fit in one domain.
+                      The replacement group prefers other domains.
+                    items:
+                      type: string
+                    maxItems: 32
+                    type: array
+                    x-kubernetes-list-type: atomic
+                  groups:
+                    description: >-
+                      Groups that are deleted in the current round, a series of reclaims in the
+                      namespace. Their replacements are not scheduled until the round ends, which is when no
+                      further group can be reclaimed.
+                    items:
+                      description: A group that is deleted to reclaim its nodes and quota.
+                      properties:
+                        competitor:
+                          description: >-
+                            Leader pod of the group that needs the reclaimed capacity, or its set if a
+                            ResourceQuota rejects that pod. Absent if the reclaimed group is a surge group, or
+                            leaves a topology domain that is too small.
+                          type: string
+                        group:
+                          description: Index of the group, or its key with groupIdentity Hash.
+                          type: string
+                        leaderUID:
+                          description: UID of the group's leader pod.
+                          type: string
+                        revision:
+                          description: >-
+                            Revision of the group. While a ResourceQuota is exceeded, new leader pods of
+                            this revision are denied until the round of reclaims ends.
+                          type: string
+                        time:
+                          description: Time of the decision to reclaim the group.
+                          format: date-time
+                          type: string
+                        vacatedTime:
+                          description: Time at which all pods of the group had left their nodes.
+                          format: date-time
+                          type: string
+                      type: object
+                    maxItems: 100
+                    type: array
+                    x-kubernetes-list-type: atomic
+                  roundEndTime:
+                    description: Time at which the last round of reclaims ended.
+                    format: date-time
+                    type: string
+                  unsuccessfulRounds:
+                    description: >-
+                      Number of consecutive rounds of reclaims after which no group was fully
+                      scheduled. Each doubles the delay from roundEndTime to the next reclaim.
+                    format: int32
+                    maximum: 2147483647
+                    type: integer
+                type: object
               replicas:
                 description: Total number of groups.
                 format: int32
@@ -9361,7 +9452,7 @@ spec:
                   scaled:
                     description: >-
                       Whether the set was scaled since the last progress. Scaling changes the score,
-                      so only a rise above ready or available then counts as progress.
+                      so progress is then measured by the fields ready and available.
                     type: boolean
                   score:
                     description: >-
@@ -9375,14 +9466,14 @@ spec:
                 type: object
               state:
                 description: >-
-                  Most urgent fact about the set as one word, such as Available, RollingOut or
-                  NotServing. It is for display, so automation should read the conditions (alpha
-                  extension).
+                  One-word summary of the set's state, such as Available, RollingOut or
+                  NotServing (alpha extension). It is for display, so automation should read the conditions.
                 type: string
               unreplacedGroups:
                 description: >-
-                  Keys of the terminating groups that get no replacement, as after a scale-down,
-                  with groupIdentity Hash. No new leader waits for them (alpha extension).
+                  Keys of the terminating groups that get no replacement, for example after a
+                  scale-down, with groupIdentity Hash (alpha extension). New leaders do not wait for
+                  these groups to be gone.
                 items:
                   type: string
                 maxItems: 256
@@ -9394,78 +9485,6 @@ spec:
                 format: int32
                 maximum: 2147483647
                 type: integer
-              everAvailableRevisions:
-                description: >-
-                  Revisions that have or recently had an available group. Only their failures
-                  steer other revisions away from nodes, and their groups come first when room is
-                  scarce (alpha extension).
-                items:
-                  type: string
-                maxItems: 10
-                type: array
-                x-kubernetes-list-type: atomic
-              yields:
-                description: >-
-                  Groups that gave up their nodes because of
-                  capacityPolicy.schedulingDeadlineSeconds (alpha extension).
-                properties:
-                  avoidedDomains:
-                    description: >-
-                      Topology domains that were too small for a group that must run in one. Its
-                      replacement prefers the others.
-                    items:
-                      type: string
-                    maxItems: 32
-                    type: array
-                    x-kubernetes-list-type: atomic
-                  groups:
-                    description: >-
-                      Groups that yield in the current round. Their replacements are not scheduled
-                      until no further group in the namespace can yield, which ends the round.
-                    items:
-                      description: A group that gives up its nodes and its quota.
-                      properties:
-                        competitor:
-                          description: >-
-                            Leader pod of a group that can use the room, or its set if a ResourceQuota
-                            rejects that pod. Absent for a spare, and for a group that leaves a topology domain
-                            that is too small.
-                          type: string
-                        group:
-                          description: Index of the group, or its key with groupIdentity Hash.
-                          type: string
-                        leaderUID:
-                          description: UID of its leader pod.
-                          type: string
-                        revision:
-                          description: >-
-                            Its revision. While a ResourceQuota is exceeded, new leaders of that revision
-                            are denied until the round ends.
-                          type: string
-                        time:
-                          description: Time of the decision.
-                          format: date-time
-                          type: string
-                        vacatedTime:
-                          description: Time at which its pods had left their nodes.
-                          format: date-time
-                          type: string
-                      type: object
-                    maxItems: 100
-                    type: array
-                    x-kubernetes-list-type: atomic
-                  roundEndTime:
-                    description: Time at which the last round ended.
-                    format: date-time
-                    type: string
-                  unsuccessfulRounds:
-                    description: >-
-                      Number of consecutive rounds during which no group was completed. Each doubles
-                      the time from roundEndTime to the next yield.
-                    format: int32
-                    maximum: 2147483647
-                    type: integer
-                type: object
             type: object
         type: object
         x-kubernetes-validations:

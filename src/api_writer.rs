@@ -28,18 +28,20 @@ use crate::pages;
 
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
-/// The limit on the memory of a parsed response. Unlike the cache, the executor needs the
-/// `managedFields` of a workload, which double its size.
+/// The memory limit for one parsed response. It is larger than the cache's limit, because the
+/// executor also needs the `managedFields` of a workload, which double its size.
 const MAX_RESPONSE_BYTES: usize = 32 << 20;
-/// The limit if only the identity of the object is read. A reconcile keeps hundreds of these.
+/// The memory limit for a response of which only the metadata is read. It is small, because one
+/// reconcile can keep hundreds of these responses.
 const MAX_METADATA_BYTES: usize = 64 << 10;
-/// The length of a body above which it can take megabytes when parsed.
+/// A response body above this size counts as large, because it can take megabytes when parsed.
 const LARGE_BODY_BYTES: usize = 32 << 10;
 
 /// A rate-limited client that writes only while this replica holds the Lease.
 pub struct ApiWriter {
     client: Client,
-    /// Lists pods, and remembers from one page to the next how many fit.
+    /// The client for listing pods. It remembers between pages how many pods fit the page size
+    /// limit.
     pod_pages: Client,
     limiter: Limiter,
     /// Rejects writes once the Lease may have expired.
@@ -93,14 +95,15 @@ impl ApiWriter {
         }
     }
 
-    /// Returns when a request that starts at `now` is abandoned. Fails for a write without the
-    /// Lease.
+    /// Returns the deadline of a request that starts at `now`. Fails for a write if this replica
+    /// does not hold the Lease.
     fn deadline(&self, request: &Request, now: Instant) -> Result<Instant, Failure> {
         if !request.is_write() {
             return Ok(now + READ_TIMEOUT);
         }
         match self.fence.admit(now) {
-            // Once the Lease has expired, another replica may be writing.
+            // Abandon the write when the Lease expires, because another replica may then be
+            // writing.
             Ok(Some(expiry)) => Ok(expiry.min(now + WRITE_TIMEOUT)),
             Ok(None) => Ok(now + WRITE_TIMEOUT),
             Err(Fenced) => Err(unknown_outcome("cannot write without holding the Lease")),
@@ -114,7 +117,8 @@ impl ApiWriter {
     ) -> Result<Bytes, Failure> {
         let client = match request {
             Request::ListDomainPods { .. } => self.pod_pages.clone(),
-            // Only the first page is read, so other namespaces must not shorten it.
+            // Use a new page limit. Only the first page is read, so it must not be shrunk because
+            // of large objects in other namespaces.
             Request::ListQuotas { .. } => pages::limit_bytes(self.client.clone()),
             _ => self.client.clone(),
         };

@@ -20,7 +20,7 @@ use crate::metrics::Metrics;
 use crate::version;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// Detects a dead connection during a list or watch. It must exceed
+/// The timeout that detects a dead connection during a list or watch. It must exceed
 /// [`WATCH_TIMEOUT_SECONDS`](lws_core::runtime::WATCH_TIMEOUT_SECONDS).
 const IDLE_TIMEOUT: Duration = Duration::from_secs(100);
 
@@ -93,7 +93,8 @@ fn client(
     let host = config.cluster_url.authority();
     let request_counter = metrics.requests(host.map_or("", |authority| authority.as_str()));
     let add_address = MapErrLayer::new(with_address(config.cluster_url.to_string()));
-    // `Config::read_timeout` would arm a timer for every socket read, causing extra wakeups.
+    // Use timeout layers instead of `Config::read_timeout`, which would arm a timer for every
+    // socket read and cause extra wakeups.
     Ok(ClientBuilder::try_from(config)?
         .with_layer(&TimeoutLayer::new(idle_timeout))
         .with_layer(&ResponseBodyTimeoutLayer::new(idle_timeout))

@@ -186,7 +186,8 @@ impl Default for LeaderElection {
             renew_deadline: GoDuration(Duration::from_secs(10)),
             retry_period: GoDuration(Duration::from_secs(2)),
             resource_lock: "leases".to_owned(),
-            // Upstream's Lease, so that the two controllers never lead at once during a migration.
+            // Use the same Lease as the upstream controller, so that the two never lead at once
+            // during a migration.
             resource_name: "b8b2488c.x-k8s.io".to_owned(),
             resource_namespace: String::new(),
         }

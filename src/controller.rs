@@ -62,7 +62,7 @@ pub async fn run(
                 });
             });
         }
-        // With a backlog `get` never waits, so yield to the watches that share this thread.
+        // If there is a backlog, `get` never waits. Let the watches on this thread run.
         tokio::task::yield_now().await;
     }
     running.close();
@@ -94,7 +94,7 @@ impl Context {
         let bytes = observed.as_ref().map_or(0, Observed::unpacked_bytes);
         let _reservation = if bytes > memory::UNRESERVED_BYTES {
             let reservation = tokio.block_on(self.memory.reserve(&key.namespace, bytes));
-            // The cache may have changed during the wait.
+            // Read the cache again, because it may have changed during the wait.
             observed = observe();
             reservation
         } else {
@@ -108,7 +108,7 @@ impl Context {
             return ReconcileOutcome::NotFound;
         };
         let snapshot = observed.into_snapshot();
-        // The StatefulSets, ReplicaSets and leader pods that lack an object they should own.
+        // Find the StatefulSets, ReplicaSets and leader pods that are missing a child object.
         let incomplete = match &snapshot {
             Snapshot::LeaderWorkerSet(snapshot) => self
                 .runtime

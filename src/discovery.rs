@@ -18,12 +18,13 @@ use crate::config::{Configuration, FeatureGates};
 use crate::runtime::Watched;
 use crate::watches::{self, Watches};
 
-/// Bounds the delay of startup, which waits for the first discovery request.
+/// The time limit for a discovery request. Startup waits for the first request.
 const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Backoff between discovery requests while the API is missing.
 const MIN_BACKOFF: Duration = Duration::from_secs(10);
 const MAX_BACKOFF: Duration = Duration::from_secs(300);
-/// The interval for ComputeDomains. It is short, because their groups cannot start meanwhile.
+/// The discovery interval for ComputeDomains. It is short, because groups that need a ComputeDomain
+/// cannot start until the API is found.
 const DOMAIN_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Returns the capabilities from the configuration alone, with no kinds served.
@@ -99,7 +100,8 @@ impl Discovery {
             watches,
             capabilities_tx: watch::Sender::new(capabilities),
         };
-        // Nothing waits for this watch, so it needs a head start on the first PodGroup.
+        // Start the PriorityClass watch first. Nothing waits for it to sync, but the first Volcano
+        // PodGroup needs it.
         if capabilities.scheduler_provider == Some(SchedulerProvider::Volcano) {
             tokio::spawn(discovery.watches.start_priority_classes().join_all());
         }
@@ -134,7 +136,7 @@ impl Discovery {
         futures::future::join(self.poll_gang_scheduling(), self.poll_compute_domains()).await;
     }
 
-    /// Follows the installation and removal of the CRD.
+    /// Polls for the installation and removal of the ComputeDomain CRD.
     async fn poll_compute_domains(&self) {
         match self.current().compute_domains {
             DomainSupport::Served => {}
@@ -155,12 +157,12 @@ impl Discovery {
             tracing::warn!("ComputeDomains are no longer served");
             self.publish_domain_support(DomainSupport::Unserved);
             self.wait_until_domains_are_served().await;
-            // This ends the backoff of the watch.
+            // Request a relist, which ends the backoff of the watch.
             self.watches.runtime.relist(kind).notify_one();
         }
     }
 
-    /// Polls until ComputeDomains are served, and publishes that.
+    /// Polls until ComputeDomains are served, and then publishes the new capability.
     async fn wait_until_domains_are_served(&self) {
         loop {
             tokio::time::sleep(DOMAIN_INTERVAL).await;
@@ -179,8 +181,9 @@ impl Discovery {
         });
     }
 
-    /// Watches ComputeDomains without the feature gate if some remain from when it was enabled.
-    /// Nothing else would delete them, and their finalizers would keep their namespaces.
+    /// Watches ComputeDomains although their feature gate is disabled, if some remain from when it
+    /// was enabled. Otherwise nothing would delete them, and their finalizers would block namespace
+    /// deletion.
     async fn watch_remaining_domains(&self) {
         loop {
             match self.has_remaining_domains().await {
@@ -191,7 +194,8 @@ impl Discovery {
         }
     }
 
-    /// Returns `None` if a request failed for another reason than a missing permission.
+    /// Returns whether any ComputeDomain that lws created still exists. A 403 counts as false, and
+    /// any other failure returns `None`.
     async fn has_remaining_domains(&self) -> Option<bool> {
         if !self.serves_compute_domains().await? {
             return Some(false);
@@ -211,14 +215,15 @@ impl Discovery {
         }
     }
 
-    /// Returns `None` if the request failed.
+    /// Returns whether the ComputeDomain API is served, or `None` if the request failed.
     async fn serves_compute_domains(&self) -> Option<bool> {
         let kind = Kind::ComputeDomain;
         let served = self.kinds(kind.api_version()).await?;
         Some(served.iter().any(|name| name == kind.name()))
     }
 
-    /// Nothing but the groups that need a domain waits for the initial LIST of this watch.
+    /// Starts the watch of ComputeDomains. Only groups that need a domain wait for its initial
+    /// LIST.
     fn watch_compute_domains(&self) {
         tokio::spawn(self.watches.start_compute_domains().join_all());
     }

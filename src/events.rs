@@ -36,7 +36,8 @@ const CAPACITY: usize = 2048;
 /// Maximum number of concurrent posts.
 const CONCURRENT_POSTS: usize = 8;
 const POST_TIMEOUT: Duration = Duration::from_secs(10);
-/// The retries span about 30 s, which covers a restart of the API server.
+/// The backoff between attempts to post an event. The retries span about 30 s, which covers a
+/// restart of the API server.
 const MIN_BACKOFF: Duration = Duration::from_secs(1);
 const MAX_BACKOFF: Duration = Duration::from_secs(16);
 
@@ -187,7 +188,8 @@ impl EventSink {
         let namespace = event.metadata.namespace.clone().unwrap_or_default();
         let api: Api<KubeEvent> = Api::namespaced(self.client.clone(), &namespace);
         if let (Some(series), Some(name)) = (&event.series, &event.metadata.name) {
-            // Anyone who can edit events in the namespace may have changed this one.
+            // Decode the response leniently, because anyone who can edit events may have changed
+            // this one.
             let api: Api<Lenient<KubeEvent>> = Api::namespaced(self.client.clone(), &namespace);
             let patch = Patch::Merge(json!({"series": series}));
             match api
@@ -252,7 +254,7 @@ impl EventSink {
     }
 
     fn metadata(&self, namespace: &str, name: &str, id: u64) -> ObjectMeta {
-        // Leaves room for the suffix within the limit of 253 characters.
+        // Truncate the name, so that it stays within 253 characters with the suffix.
         let name: String = name.chars().take(200).collect();
         ObjectMeta {
             namespace: Some(namespace.to_owned()),
@@ -284,7 +286,7 @@ impl EventSink {
     }
 }
 
-/// Returns whether the event's namespace is terminating or gone, which is no fault.
+/// Returns whether the error means that the event's namespace is terminating or gone.
 fn is_namespace_deleted(error: &kube::Error) -> bool {
     let details = api_status(error).and_then(|status| status.details.as_ref());
     details.is_some_and(|it| {

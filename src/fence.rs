@@ -14,7 +14,8 @@ pub struct Fence(Arc<Mutex<State>>);
 enum State {
     /// Leader election is disabled.
     Open,
-    /// Writes start before `until`, the renew deadline, and end by the `expiry` of the Lease.
+    /// The Lease is held. Writes must start before `until`, the renew deadline, and finish before
+    /// the Lease's `expiry`.
     Held { until: Instant, expiry: Instant },
     /// The Lease has not been acquired yet.
     Pending,

@@ -14,7 +14,7 @@ use tokio::sync::Notify;
 /// An update from an informer.
 #[derive(Clone, Debug, PartialEq)]
 pub enum InformerEvent<T> {
-    /// A LIST is starting. Its result includes every earlier write.
+    /// A LIST is about to start, so its result will include every write made before this event.
     Listing,
     /// Objects were created, updated, deleted or relisted.
     Change(Change<T>),

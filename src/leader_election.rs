@@ -228,7 +228,7 @@ impl Election {
                 }
             }
             Ok(Err(error)) => match api_status(&error).map(|status| status.code) {
-                // Losing the race to another replica is no fault.
+                // Another replica wrote the Lease first. This is normal, so do not log it.
                 Some(409) => self.elector.failed(LeaseWriteFailure::Conflict, sent_at),
                 Some(404) => {
                     self.failed(&error_chain(&error), LeaseWriteFailure::Conflict, sent_at)

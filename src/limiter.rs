@@ -35,7 +35,7 @@ pub struct Limiter {
 
 #[derive(Debug)]
 struct Bucket {
-    /// Below zero when requests wait.
+    /// The available tokens. Negative while requests are waiting.
     tokens: f64,
     refilled_at: Instant,
     last_logged: Option<Instant>,

@@ -23,7 +23,8 @@ pub fn start(flags: &LogFlags) -> Result<(), tracing_subscriber::util::TryInitEr
     let extra = std::env::var("RUST_LOG").unwrap_or_default();
     tracing_subscriber::fmt()
         .with_writer(std::io::stderr)
-        // Write errors would be reported with `eprintln!`, which panics if stderr is closed.
+        // Ignore write errors. They would be reported with `eprintln!`, which panics if stderr is
+        // closed.
         .log_internal_errors(false)
         .with_env_filter(EnvFilter::new(format!("{},{extra}", filter(flags))))
         .fmt_fields(JsonFields::new())
@@ -35,8 +36,8 @@ pub fn start(flags: &LogFlags) -> Result<(), tracing_subscriber::util::TryInitEr
         .try_init()
 }
 
-/// Builds the log filter. Libraries log warnings and errors. kube's own reports of failed
-/// requests are off: their callers log them, and response bodies can contain user data.
+/// Builds the log filter. Libraries log only warnings and errors. kube's logging of failed requests
+/// is disabled, because callers log those failures and response bodies can contain user data.
 fn filter(flags: &LogFlags) -> String {
     let default = if flags.zap_devel {
         LogLevel::Debug

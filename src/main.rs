@@ -7,7 +7,7 @@ use lws::{logging, manager, version};
 use lws_core::runtime::error_chain;
 use mimalloc::MiMalloc;
 
-/// Uses less CPU than glibc's allocator.
+/// mimalloc uses less CPU than glibc's allocator.
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
 

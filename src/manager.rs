@@ -41,10 +41,11 @@ use crate::{client, config, controller, discovery, health, listen, signals, vers
 /// Threads per Tokio runtime, regardless of the CPU count. Heavy work uses blocking threads, and a
 /// second thread would cost about 10% more CPU, because Tokio wakes it to steal short tasks.
 const WORKER_THREADS: usize = 1;
-/// Leaves room for deeply nested templates, which are processed recursively.
+/// The stack size of each thread. It is large, because nested templates are processed recursively.
 const STACK_SIZE: usize = 8 << 20;
 const SYNC_TIMEOUT: Duration = Duration::from_secs(120);
-/// Interval at which a replica without the Lease discards the old tombstones in its cache.
+/// How often a replica without the Lease discards old tombstones (records of deleted objects) from
+/// its cache.
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(60);
 /// Time that a graceful shutdown waits for running reconciles. The next two timeouts are for
 /// posting the queued events and for releasing the Lease.
@@ -109,8 +110,8 @@ pub fn run(flags: Flags) -> Result<(), Box<dyn Error + Send + Sync>> {
         .build()?;
     let serving = tokio_runtime("serving").build()?;
     let result = serving.block_on(serve(flags, controllers.handle()));
-    // The process is about to exit, which is safe at any point of a reconcile. Dropping the
-    // runtimes would instead wait for blocking threads and make their timers panic.
+    // Leak the runtimes, because the process is about to exit, which is safe at any point of a
+    // reconcile. Dropping them would wait for blocking threads and make their timers panic.
     std::mem::forget((serving, controllers));
     Ok(result?)
 }
@@ -232,7 +233,8 @@ impl Manager {
         };
         let start_discovery =
             Discovery::start(capabilities, clients.requests.clone(), watches.clone());
-        // Watches are spawned on the current Tokio runtime.
+        // Run discovery in the controllers' Tokio runtime, because it spawns watches on the current
+        // one.
         let discovery = TokioContext::new(start_discovery, controllers.clone()).await;
         let watches = {
             let _context = controllers.enter();
@@ -244,7 +246,8 @@ impl Manager {
 
         let config::Webhook { host, port, .. } = &configuration.webhook;
         let webhooks = if has_webhooks {
-            // Only the replica that receives an eviction knows of it, so no fence applies.
+            // Post eviction events even without the Lease, because only the replica that receives
+            // an eviction knows about it.
             let recorder = EventRecorder::new(metrics.clone());
             let sink = EventSink::new(clients.requests.clone());
             let post_events = recorder

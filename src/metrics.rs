@@ -276,9 +276,10 @@ impl Metrics {
     /// # Errors
     /// Fails if a metric family is malformed.
     pub fn encode(&self) -> prometheus::Result<String> {
-        // The limit changes if the pod is resized in place.
+        // Read the limit at every scrape, because it changes if the pod is resized in place.
         self.memory_limit.set(memory_limit::read().unwrap_or(0));
-        // This comes first, because it adds and removes the registry's series of each set.
+        // Gather the per-object metrics first, because that also adds and removes series in the
+        // registry.
         let mut families = match self.runtime.get() {
             Some(runtime) => objects::gather(runtime, &self.progress)?,
             None => Vec::new(),

@@ -11,9 +11,10 @@ use http_body_util::BodyExt as _;
 use kube::Client;
 use kube::client::Body;
 
-/// The size above which a page of more than one object is abandoned.
+/// A page of several objects that exceeds this size is discarded and requested again with a lower
+/// `limit`.
 const MAX_PAGE_BYTES: usize = 4 << 20;
-/// The divisor of the number of objects after a page was abandoned.
+/// The factor by which `limit` is reduced after a page was too large.
 const SHRINK_FACTOR: u32 = 8;
 
 /// Returns a client that lowers the `limit` of a LIST until the response fits. The caller gets a
@@ -33,7 +34,8 @@ pub(crate) fn limit_bytes(client: Client) -> Client {
     Client::new(service, namespace)
 }
 
-/// Fetches at most `limit` objects. `fitting` is the number that the previous page suggests.
+/// Fetches one page of at most `limit` objects, and retries with fewer if the page is too large.
+/// `fitting` carries the page size that worked to the next call.
 async fn fetch_page(
     client: &Client,
     request: Request<Body>,

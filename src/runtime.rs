@@ -1,8 +1,8 @@
 //! Shares the [`Runtime`], which holds the object cache and the work queues, between watches,
 //! reconciles and metrics.
 //!
-//! The lock is held to apply one change. Snapshots, admission and metrics read the cache without
-//! it, because a tenant's templates decide how long they take.
+//! The lock is held only to apply one change. Snapshots, admission and metrics read the cache
+//! without the lock, because a tenant's large templates can make them slow.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,8 +20,8 @@ use tokio::time::{Instant, timeout_at};
 /// Interval at which all objects are requeued. This is only a precaution: the simulation tests show
 /// that the controllers converge without resyncs.
 const RESYNC_PERIOD: Duration = Duration::from_secs(600);
-/// The time for which a change waits for the readers of the cache, before it continues on a copy.
-/// Most reads end much sooner, and the cost of a copy grows with the cluster.
+/// How long a cache update waits for readers before it copies the cache instead. Most reads end
+/// much sooner, and a copy is expensive in a large cluster.
 const MAX_WAIT_FOR_READERS: Duration = Duration::from_millis(10);
 
 /// A kind of object that a watch delivers to the cache.
@@ -75,10 +75,10 @@ impl From<Kind> for Watched {
 pub struct SharedRuntime {
     started: Instant,
     runtime: RwLock<Runtime>,
-    /// Wakes the change that waits for the readers of the cache.
+    /// Wakes a cache update that is waiting for readers to finish.
     read_ended: (Mutex<()>, Condvar),
-    /// Held while a snapshot is taken.
-    turns: PerNamespace<Mutex<()>>,
+    /// One lock per namespace, held while a reconcile takes its snapshot of the cache.
+    snapshot_locks: PerNamespace<Mutex<()>>,
     /// Wakes the task that waits in [`Self::get`].
     queues_changed: Notify,
     relists: Mutex<BTreeMap<Watched, Arc<Notify>>>,
@@ -91,8 +91,8 @@ impl SharedRuntime {
     /// reconciles nothing until this manager wins the leader election.
     pub fn new(lws: usize, group: usize, ds: usize) -> Self {
         let concurrency = |controller| match controller {
-            // Each reconcile of a ComputeDomain can have a page of pods in memory, so few run at
-            // once.
+            // ComputeDomains use the lower `lws` limit, because each reconcile can hold a page of
+            // pods in memory.
             Controller::LeaderWorkerSet | Controller::Capacity | Controller::ComputeDomain => lws,
             Controller::Group => group,
             Controller::DisaggregatedSet => ds,
@@ -106,7 +106,7 @@ impl SharedRuntime {
             started: Instant::now(),
             runtime: RwLock::new(Runtime::new(config)),
             read_ended: Default::default(),
-            turns: PerNamespace::default(),
+            snapshot_locks: PerNamespace::default(),
             queues_changed: Notify::new(),
             relists: Mutex::default(),
             unsynced: watch::Sender::new(Watched::REQUIRED.into()),
@@ -118,7 +118,8 @@ impl SharedRuntime {
         self.started.elapsed()
     }
 
-    /// Reads the runtime while all watches wait. Use [`Self::read_cache`] for more than a lookup.
+    /// Reads the runtime under its lock, which blocks all watches. Use [`Self::read_cache`] for
+    /// anything slower than a lookup.
     pub fn read<T>(&self, read: impl FnOnce(&Runtime) -> T) -> T {
         read(&self.runtime.read())
     }
@@ -136,19 +137,23 @@ impl SharedRuntime {
 
     /// Like [`Runtime::observe`], but reads the cache without holding the lock.
     pub fn observe(&self, controller: Controller, key: &ObjectKey) -> Option<Observed> {
-        let observed = self.read_in_turn(&key.namespace, |cache| controller.observe(key, cache))?;
+        let observed =
+            self.read_serialized(&key.namespace, |cache| controller.observe(key, cache))?;
         Some(self.read(|runtime| runtime.add_state(observed)))
     }
 
-    /// Reads the cache after the other snapshots of `namespace`. However slow those are, they then
-    /// use one CPU and keep one copy of the cache.
-    fn read_in_turn<T>(&self, namespace: &str, read: impl FnOnce(&Cache) -> T) -> T {
-        let turn = self.turns.get_or_insert_with(namespace, Mutex::default);
-        let _guard = turn.lock();
+    /// Reads the cache, allowing one such read per namespace at a time. Slow reads in one namespace
+    /// then use at most one CPU and keep at most one old copy of the cache alive.
+    fn read_serialized<T>(&self, namespace: &str, read: impl FnOnce(&Cache) -> T) -> T {
+        let lock = self
+            .snapshot_locks
+            .get_or_insert_with(namespace, Mutex::default);
+        let _guard = lock.lock();
         self.read_cache(read)
     }
 
-    /// Waits briefly for the readers of the cache, and leaves the old cache to those that remain.
+    /// Waits briefly for the readers of the cache to finish. If some remain, copies the cache and
+    /// leaves the old copy to them.
     // Test: `slow_snapshot_holds_up_only_the_snapshots_of_its_namespace`.
     fn detach_readers(&self, runtime: &mut Runtime) {
         let (mutex, ended) = &self.read_ended;
@@ -157,7 +162,8 @@ impl SharedRuntime {
             |_| runtime.is_cache_shared(),
             MAX_WAIT_FOR_READERS,
         );
-        // This makes the copy, so that no later change waits for the same reader.
+        // Copy the cache now if it is still shared, so that later updates do not wait for the same
+        // reader.
         runtime.cache_mut();
     }
 
@@ -293,18 +299,20 @@ mod tests {
         let shared = SharedRuntime::new(1, 1, 1);
         let (sender, read_by_other) = std::sync::mpsc::channel();
         std::thread::scope(|scope| {
-            shared.read_in_turn("slow", |cache| {
+            shared.read_serialized("slow", |cache| {
                 scope.spawn(|| {
                     change_cache(&shared);
                     sender
-                        .send(shared.read_in_turn("other", Cache::clone))
+                        .send(shared.read_serialized("other", Cache::clone))
                         .unwrap();
                 });
                 let newer = read_by_other.recv_timeout(Duration::from_secs(30)).unwrap();
                 assert_ne!(newer, Cache::default());
                 assert_eq!(*cache, Cache::default());
-                let turn = shared.turns.get_or_insert_with("slow", Mutex::default);
-                assert!(turn.is_locked());
+                let lock = shared
+                    .snapshot_locks
+                    .get_or_insert_with("slow", Mutex::default);
+                assert!(lock.is_locked());
             });
         });
     }

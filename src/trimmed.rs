@@ -10,13 +10,14 @@ use serde::{Deserialize, Deserializer};
 
 /// A [`Lenient<K, U>`] whose object is converted to `T`. Use it as `Api<Trimmed<K, T>>`.
 ///
-/// A `K` can be a hundred times larger than its JSON, so a page of a list must not hold many.
+/// A decoded `K` can be a hundred times larger than its JSON, so each object is converted before
+/// the next one is decoded.
 #[derive(Clone, Debug)]
 pub(crate) struct Trimmed<K, T, U = ()> {
     pub object: T,
     pub errors: DecodeErrors,
     pub unsupported: U,
-    /// Only the resourceVersion, from which a watch resumes.
+    /// Holds only the `resourceVersion`, which the watcher needs to resume.
     metadata: ObjectMeta,
     kind: PhantomData<fn() -> K>,
 }

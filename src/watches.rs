@@ -59,6 +59,32 @@ pub fn gang_scheduling_kinds(provider: SchedulerProvider) -> &'static [Watched] 
     }
 }
 
+/// Makes a struct with a `metadata` field usable as a namespaced resource of another project.
+macro_rules! impl_resource {
+    ($type:ty, $group:literal, $version:literal, $kind:literal, $plural:literal) => {
+        impl k8s_openapi::Resource for $type {
+            const API_VERSION: &'static str = concat!($group, "/", $version);
+            const GROUP: &'static str = $group;
+            const KIND: &'static str = $kind;
+            const VERSION: &'static str = $version;
+            const URL_PATH_SEGMENT: &'static str = $plural;
+            type Scope = k8s_openapi::NamespaceResourceScope;
+        }
+
+        impl k8s_openapi::Metadata for $type {
+            type Ty = ObjectMeta;
+
+            fn metadata(&self) -> &ObjectMeta {
+                &self.metadata
+            }
+
+            fn metadata_mut(&mut self) -> &mut ObjectMeta {
+                &mut self.metadata
+            }
+        }
+    };
+}
+
 /// The parts of a Volcano PodGroup that the controller reads.
 ///
 /// Deriving `CustomResource` would make `spec` required. Its `no_spec` option flattens instead,
@@ -70,26 +96,7 @@ struct VolcanoPodGroup {
     spec: VolcanoGroupSpec,
 }
 
-impl k8s_openapi::Resource for VolcanoPodGroup {
-    const API_VERSION: &'static str = "scheduling.volcano.sh/v1beta1";
-    const GROUP: &'static str = "scheduling.volcano.sh";
-    const KIND: &'static str = "PodGroup";
-    const VERSION: &'static str = "v1beta1";
-    const URL_PATH_SEGMENT: &'static str = "podgroups";
-    type Scope = k8s_openapi::NamespaceResourceScope;
-}
-
-impl k8s_openapi::Metadata for VolcanoPodGroup {
-    type Ty = ObjectMeta;
-
-    fn metadata(&self) -> &ObjectMeta {
-        &self.metadata
-    }
-
-    fn metadata_mut(&mut self) -> &mut ObjectMeta {
-        &mut self.metadata
-    }
-}
+impl_resource! { VolcanoPodGroup, "scheduling.volcano.sh", "v1beta1", "PodGroup", "podgroups" }
 
 impl From<VolcanoPodGroup> for VolcanoGroup {
     fn from(group: VolcanoPodGroup) -> Self {
@@ -105,25 +112,8 @@ struct WireComputeDomain {
     metadata: ObjectMeta,
 }
 
-impl k8s_openapi::Resource for WireComputeDomain {
-    const API_VERSION: &'static str = "resource.nvidia.com/v1beta1";
-    const GROUP: &'static str = "resource.nvidia.com";
-    const KIND: &'static str = "ComputeDomain";
-    const VERSION: &'static str = "v1beta1";
-    const URL_PATH_SEGMENT: &'static str = "computedomains";
-    type Scope = k8s_openapi::NamespaceResourceScope;
-}
-
-impl k8s_openapi::Metadata for WireComputeDomain {
-    type Ty = ObjectMeta;
-
-    fn metadata(&self) -> &ObjectMeta {
-        &self.metadata
-    }
-
-    fn metadata_mut(&mut self) -> &mut ObjectMeta {
-        &mut self.metadata
-    }
+impl_resource! {
+    WireComputeDomain, "resource.nvidia.com", "v1beta1", "ComputeDomain", "computedomains"
 }
 
 impl From<WireComputeDomain> for ComputeDomain {
@@ -163,7 +153,8 @@ pub struct Watches {
 impl Watches {
     /// Starts the watch of ComputeDomains.
     pub fn start_compute_domains(&self) -> JoinSet<()> {
-        // No selector: a domain of another owner can have a name that a group needs.
+        // Watch without a label selector, to detect name conflicts with other owners'
+        // ComputeDomains.
         JoinSet::from_iter([self.watch(
             Kind::ComputeDomain,
             watcher::Config::default(),
@@ -271,7 +262,8 @@ impl Watches {
                 trim::<apps::ControllerRevision, _>,
                 Cache::apply_revisions,
             ),
-            // No selector: the Service of a chart can have the name of a set.
+            // Watch without a label selector, to detect a Service of another owner, such as a Helm
+            // chart, that has the name of a set.
             self.watch(
                 Kind::Service,
                 all(),

@@ -34,9 +34,9 @@ static HEAP: PeakAlloc = PeakAlloc;
 /// Held by the test that measures [`HEAP`].
 static SERIAL: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
-/// The most that the cache may keep for each byte of an object that one list or map has inflated.
+/// The maximum cache memory per byte of JSON, for an object with one inflated list or map.
 const MAX_FACTOR: f64 = 2.5;
-/// The most that decoding may need at any time.
+/// The maximum peak memory while decoding.
 const MAX_PEAK_MIB: usize = 48;
 /// The size of the largest object that etcd stores.
 const MAX_STORED_BYTES: usize = 1_500_000;
@@ -144,7 +144,7 @@ async fn hostile_objects_of_every_watched_kind_cost_about_their_size() {
     }
     let mut failures = Vec::new();
     for (resource, shape) in cases {
-        // Few enough items that no object loses a field for its size.
+        // Use few enough items that decoding drops no field for being too large.
         let objects: Vec<_> = (0..8).map(|index| object(index, shape, 900)).collect();
         let wire: usize = objects.iter().map(Bytes::len).sum();
         let kept = measure(resource, objects).await.kept;
@@ -175,7 +175,7 @@ async fn lists_that_the_crd_limits_add_a_bounded_amount() {
 
 /// Only the manager writes these lists, but a tenant can cause as many entries as the CRD allows.
 #[tokio::test(start_paused = true)]
-async fn record_of_yields_adds_a_bounded_amount() {
+async fn status_of_reclaims_adds_a_bounded_amount() {
     let _serial = SERIAL.lock().await;
     let (uid, time) = ("u".repeat(36), "2026-01-01T00:00:00Z");
     let entry =
@@ -340,7 +340,7 @@ async fn measure(resource: &'static str, objects: Vec<Bytes>) -> Measurement {
     assert!(cached.await.is_ok(), "the watch of {resource} fails");
     let peak = HEAP.peak_usage().saturating_sub(before);
 
-    // What remains without the watches and their buffers is the cache.
+    // Stop the watches to free their buffers, so that only the cache remains.
     for mut tasks in tasks {
         tasks.shutdown().await;
     }

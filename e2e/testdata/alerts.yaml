@@ -542,7 +542,7 @@ tests:
         runbook_url: docs/troubleshooting/alerts.md#lwsnodelost
   - {eval_time: 25m, alertname: LwsNodeLost, exp_alerts: []}
 
-- name: a group is partial until a node is added, and later for good
+- name: a group is partially scheduled until a node is added, and later permanently
   interval: 1m
   input_series:
   - series: 'lws_role_partially_scheduled_groups{kind="DisaggregatedSet", namespace="ns", name="llm", role="decode"}'
@@ -554,7 +554,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, kind: DisaggregatedSet, namespace: ns, name: llm, role: decode}
       exp_annotations:
-        summary: DisaggregatedSet ns/llm, role decode, has had partly scheduled groups for 15 minutes.
+        summary: DisaggregatedSet ns/llm, role decode, has had partially scheduled groups for 15 minutes.
         description: They occupy nodes but cannot serve. Run `kubectl lws status llm -n ns` for the scheduler's reason.
         runbook_url: docs/troubleshooting/alerts.md#lwspartiallyscheduledgroups
 
@@ -571,7 +571,7 @@ tests:
     - exp_labels: {severity: warning, kind: LeaderWorkerSet, namespace: ns, name: llm}
       exp_annotations:
         summary: The disruptionPolicy of LeaderWorkerSet ns/llm is not enforced.
-        description: A drain can take all of its groups at once. The condition DisruptionProtected gives the reason.
+        description: A drain can evict all of its groups at once. The condition DisruptionProtected gives the reason.
         runbook_url: docs/troubleshooting/alerts.md#lwsdisruptionunprotected
 
 - name: a drain that waits for five minutes, and one that is stuck

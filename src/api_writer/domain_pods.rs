@@ -1,7 +1,7 @@
-//! Reduces a page of pods to what decides whether a ComputeDomain is in use.
+//! Reduces a page of pods to the fields that show whether a ComputeDomain is in use.
 //!
-//! Dropping the largest fields, as for other responses, would drop `items`, and a domain that is in
-//! use would be deleted.
+//! Other responses are limited by dropping their largest fields. Here that would drop `items`, so a
+//! ComputeDomain that is in use would look unused and be deleted.
 
 use k8s_openapi::api::core::v1::PodResourceClaim;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ListMeta;
@@ -26,7 +26,7 @@ struct Spec {
     resource_claims: Vec<PodResourceClaim>,
 }
 
-/// Parses a PodList. Each pod keeps only its first claim from the template of `domain`.
+/// Parses a PodList. For each pod, keeps at most one resource claim that refers to `domain`.
 pub(super) fn parse(body: &[u8], domain: &str) -> serde_json::Result<Value> {
     let mut page: Page = serde_json::from_slice(body)?;
     for pod in page.items.iter_mut().flatten() {

@@ -14,7 +14,7 @@ const JSON: &str = "application/json";
 /// Requests a metadata-only response. Errors use the plain JSON fallback.
 const METADATA: &str =
     "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1, application/json";
-/// The escaped field selector of the pods that have not ended.
+/// The URL-encoded field selector for pods that have not succeeded or failed.
 const NOT_ENDED: &str = "status.phase%21%3DSucceeded%2Cstatus.phase%21%3DFailed";
 
 /// Builds the HTTP request. The client adds the server address.

@@ -36,7 +36,7 @@ pub(super) fn decode(text: &str) -> Result<Configuration, DecodeError> {
         serde_saphyr::from_str_with_options(text, options).map_err(yaml_error)?;
     check_kind_and_version(&document)?;
     drop_nulls(&mut document);
-    // serde accepts a list for a struct, and would read `webhook: [1]` as port 1.
+    // Reject lists explicitly, because serde would read `webhook: [1]` as a struct with port 1.
     if let Some(sections) = document.as_object()
         && let Some((name, _)) = sections.iter().find(|(_, section)| section.is_array())
     {

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use lws_core::model::{FieldError, FieldErrorType};
 
-/// Names of all gates, with their defaults, sorted. Those that are off by default are alpha. The
-/// others are stable, and exist so that an installation can go without their permissions.
+/// All feature gates with their defaults, sorted by name. A gate that is off by default is alpha.
+/// The other gates are stable, and let an installation drop the RBAC permissions of a feature.
 pub const GATES: &[(&str, bool)] = &[
     ("AutoComputeDomain", false),
     ("ClaimDeletion", true),

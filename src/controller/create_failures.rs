@@ -27,12 +27,13 @@ use crate::pages;
 use crate::runtime::SharedRuntime;
 use crate::trimmed::Trimmed;
 
-/// Time that a child may be missing before events are listed. Also the requeue interval while one
-/// is missing, because the creation of a worker pod does not trigger a reconcile.
+/// How long a child object may be missing before events are listed. It is also the requeue interval
+/// while a child is missing, because creating a worker pod triggers no reconcile.
 pub(super) const GRACE_PERIOD: Duration = Duration::from_secs(5);
-/// Short, because a rollout under a full ResourceQuota waits for an event, which can arrive late.
+/// The longest interval between two lists of events. It is short, because a rollout that hits a
+/// ResourceQuota waits for the `FailedCreate` event, which can arrive late.
 const MAX_BACKOFF: Duration = Duration::from_secs(60);
-/// The limit for all pages of one list together.
+/// The time limit for all pages of one list together.
 const TIMEOUT: Duration = Duration::from_secs(2);
 const EVENTS_PER_PAGE: u32 = 500;
 const MAX_PAGES: usize = 10;
@@ -51,7 +52,7 @@ pub struct CreateFailures {
 struct Lookup {
     next_refresh: Instant,
     backoff: Duration,
-    /// The latest message by the UID of the owner that lacks a child.
+    /// The latest failure message, keyed by the UID of the owner that is missing a child.
     messages: Arc<Mutex<BTreeMap<Uid, String>>>,
     refresh: Option<AbortOnDropHandle<()>>,
     /// Whether the last lookup found a failure.
@@ -64,7 +65,7 @@ impl Lookup {
         self.next_refresh <= now && self.refresh.as_ref().is_none_or(|task| task.is_finished())
     }
 
-    /// Schedules the request after the one that starts `now`.
+    /// Schedules the next request and doubles the backoff.
     fn back_off(&mut self, now: Instant) {
         self.next_refresh = now + self.backoff;
         self.backoff = MAX_BACKOFF.min(self.backoff * 2);
@@ -82,8 +83,8 @@ impl CreateFailures {
         }
     }
 
-    /// Returns a known failure of one of the `incomplete` owners, which maps the UID of each
-    /// object that lacks a child to the kind of that child.
+    /// Returns a known reason why a child object cannot be created. `incomplete` maps the UID of
+    /// each owner that is missing a child to the kind of that child.
     pub(super) async fn find(
         &self,
         snapshot: &LwsSnapshot,
@@ -123,7 +124,8 @@ impl CreateFailures {
             })
         };
         if lookup.was_failing && failure.is_none() {
-            // In a rollout under a quota, each step fails for other owners than the one before.
+            // The failure has ended, so reset the backoff. In a rollout under a quota, the next
+            // step is likely to fail for a different owner.
             lookup.backoff = GRACE_PERIOD;
             lookup.next_refresh = lookup.next_refresh.min(now + GRACE_PERIOD);
         }
@@ -138,7 +140,7 @@ impl CreateFailures {
     }
 
     /// Looks for failures in the background, so that the requests do not delay the status update.
-    /// Enqueues the LeaderWorkerSet if there are any.
+    /// Enqueues the LeaderWorkerSet if a failure is found.
     fn refresh(
         &self,
         snapshot: &LwsSnapshot,
@@ -165,8 +167,8 @@ impl CreateFailures {
     }
 }
 
-/// Returns the reason why each owner lacks a child. An event takes precedence over a quota, because
-/// it quotes the API server.
+/// Returns why each owner is missing a child. A `FailedCreate` event takes precedence over a cause
+/// inferred from ResourceQuotas, because the event quotes the API server.
 async fn explain(
     client: Client,
     namespace: &str,
@@ -197,11 +199,12 @@ async fn list_quotas(client: Client, namespace: &str) -> Value {
     json!({"items": quotas})
 }
 
-/// Returns the [`latest_messages`] of the first page of events that explains one of the
-/// `incomplete` owners, or else of the last page. Returns none if a request fails or a limit is
+/// Lists `FailedCreate` events until a page explains one of the `incomplete` owners or the list
+/// ends. Returns that page's [`latest_messages`], or nothing if a request fails or a limit is
 /// reached.
 ///
-/// Under a full ResourceQuota, the events of other workloads can fill the first pages.
+/// Several pages may be needed, because under a full ResourceQuota other workloads have many such
+/// events.
 async fn list_events(
     client: Client,
     namespace: &str,
@@ -248,7 +251,7 @@ fn latest_messages(mut events: Vec<FailedCreate>) -> BTreeMap<Uid, String> {
 #[derive(Clone, Debug)]
 struct FailedCreate {
     time: Option<Timestamp>,
-    /// The object that lacks a child.
+    /// The UID of the object that is missing a child.
     owner: Option<Uid>,
     message: Option<String>,
 }

@@ -1,16 +1,18 @@
 //! Limits the memory of the reconciles that run in one namespace.
 //!
-//! A reconcile holds several unpacked copies of its templates until its last request is answered.
-//! Without a limit, one large set would multiply that by the number of concurrent reconciles.
+//! A reconcile holds several decoded copies of its templates until its last request is answered.
+//! Without a limit, one large set would multiply that memory by the number of concurrent
+//! reconciles.
 
 use std::sync::Arc;
 
 use lws_webhook::PerNamespace;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// The size up to which a reconcile needs no reservation. Typical templates are below it.
+/// A reconcile whose templates are at most this large needs no reservation. Typical templates are
+/// smaller.
 pub(super) const UNRESERVED_BYTES: usize = 128 << 10;
-/// The sum of the reservations in one namespace. A larger reconcile takes all of it.
+/// The limit on all reservations in one namespace. A larger reconcile reserves exactly this much.
 const NAMESPACE_BYTES: usize = 4 << 20;
 
 /// The reservations of each namespace, in the unpacked bytes of the templates being reconciled.

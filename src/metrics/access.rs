@@ -19,9 +19,10 @@ use tokio::time::{Instant, sleep, timeout};
 const TOKEN_TTL: Duration = Duration::from_secs(60);
 const ALLOWED_TTL: Duration = Duration::from_secs(5 * 60);
 const DENIED_TTL: Duration = Duration::from_secs(30);
-/// Maximum entries per cache. Unauthenticated clients choose the keys.
+/// Maximum entries per cache. The limit is needed because unauthenticated clients choose the keys.
 const MAX_CACHE_ENTRIES: usize = 256;
-/// Keeps a flood of invalid tokens from exhausting the manager's share of the API server.
+/// Limits concurrent reviews, so that a flood of invalid tokens cannot exhaust the manager's share
+/// of the API server.
 const MAX_CONCURRENT_REVIEWS: usize = 2;
 const REVIEW_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_ATTEMPTS: u32 = 5;

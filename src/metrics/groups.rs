@@ -1,8 +1,8 @@
-//! Follows each group through its reconciles, to time its startup and its recovery, and to count
-//! failures by node.
+//! Tracks each group across reconciles, to time its startup and recovery and to count failures by
+//! node.
 //!
-//! Only the manager that holds the Lease reconciles. It records what began after its election, and
-//! the earlier failures that no manager has acted on. A sum over all managers therefore counts
+//! Only the manager that holds the Lease reconciles. It records only what began after its election,
+//! plus earlier failures that no manager has acted on. A sum over all managers therefore counts
 //! nothing twice.
 
 mod removal;
@@ -23,18 +23,19 @@ pub(super) use self::removal::SetView;
 use super::buckets;
 use super::role::Role;
 
-/// The reasons of the failures in which someone removed a pod that its node was running well.
+/// The failure reasons that mean a pod was deleted, evicted or preempted. They are not counted
+/// against the pod's node.
 const REMOVALS: [&str; 4] = [
     "Deleted",
     "EvictionByEvictionAPI",
     "PreemptionByScheduler",
     "WorkerLost",
 ];
-/// The limit on nodes with a failure. Only a scrape removes deleted nodes, and a cluster may have
-/// no scraper.
+/// The maximum number of nodes in `node_failures`. Deleted nodes are removed only during a scrape,
+/// so without a scraper the map would grow forever.
 const MAX_FAILED_NODES: usize = 20_000;
-/// The time by which a replacement may seem to precede its cause, because the timestamps come from
-/// different clocks and have whole seconds.
+/// How much earlier than a failure its replacement may appear to be created. The timestamps come
+/// from different clocks and are rounded to seconds.
 const CLOCK_SKEW: SignedDuration = SignedDuration::from_secs(5);
 
 /// The metrics of groups, and the state needed to detect transitions between reconciles.
@@ -49,16 +50,16 @@ pub struct GroupMetrics {
 
 #[derive(Default)]
 struct State {
-    /// The Unix second in which this manager began to reconcile. The API stores whole seconds, so
-    /// with a fraction, a group of that second would seem to precede the election.
+    /// When this manager began to reconcile, in Unix seconds. It is truncated like API timestamps,
+    /// so that a group created in the same second does not appear older.
     elected: Option<i64>,
-    /// By leader pod.
+    /// The tracked groups, by leader pod.
     groups: BTreeMap<ObjectKey, TrackedGroup>,
-    /// By LeaderWorkerSet.
+    /// The tracked LeaderWorkerSets.
     sets: BTreeMap<ObjectKey, TrackedSet>,
-    /// By LeaderWorkerSet, oldest first.
+    /// The ongoing outages of each LeaderWorkerSet, oldest first.
     outages: BTreeMap<ObjectKey, Vec<Outage>>,
-    /// The roles that have series.
+    /// The roles for which Prometheus series exist.
     roles: BTreeSet<Role>,
     node_failures: BTreeMap<String, u64>,
 }
@@ -67,7 +68,7 @@ struct State {
 struct TrackedSet {
     uid: Uid,
     replicas: i32,
-    /// The leaders whose deletion is attributed to a rollout or a scale-down.
+    /// The leaders that a rollout or a scale-down may delete. Deleting them starts no outage.
     removable: BTreeMap<Uid, ObjectKey>,
 }
 
@@ -77,10 +78,11 @@ struct TrackedGroup {
     leader: Arc<Pod>,
     placed_at: Option<Timestamp>,
     has_served: bool,
-    /// The time since which a group that has served is not ready.
+    /// When the group stopped being ready, if it served before and is not ready now.
     unready_since: Option<Timestamp>,
     has_failed: bool,
-    /// The nodes that its failure is counted against. Several reconciles can report one failure.
+    /// The nodes against which this group's failure was already counted. Several reconciles can
+    /// report the same failure.
     blamed_nodes: BTreeSet<String>,
 }
 
@@ -98,8 +100,8 @@ impl TrackedGroup {
     }
 }
 
-/// The absence of a group that served, and then failed or lost its leader. It lasts until a
-/// replacement is ready, however many attempts that takes.
+/// The period after a serving group failed or lost its leader. It lasts until a replacement is
+/// ready, even if the group is recreated several times.
 struct Outage {
     lws: Uid,
     /// The highest `spec.replicas` since the failure.
@@ -107,13 +109,15 @@ struct Outage {
     leader: ObjectKey,
     since: Timestamp,
     failed_at: Timestamp,
-    /// The leader, if it was deleted without a failure. A rollout may turn out to be the cause.
+    /// The leader, if it was deleted without a failure. If a rollout turns out to have deleted it,
+    /// the outage is discarded.
     deleted: Option<Arc<Pod>>,
 }
 
 impl Outage {
-    /// Returns whether `leader` can be the replacement. An Ordinal one has the name of the failed
-    /// leader. Hash groups are interchangeable, so any later one is.
+    /// Returns whether `leader` can be the replacement that ends this outage. With Ordinal
+    /// identity, it must have the failed leader's name. With Hash identity, any leader created
+    /// after the failure counts.
     fn is_ended_by(&self, leader: &Pod) -> bool {
         if !leader.is_hash() {
             return self.leader == *leader.key();
@@ -164,9 +168,9 @@ impl GroupMetrics {
         self.state.lock().elected = Some(now.as_second());
     }
 
-    /// Records the transitions since the last reconcile of a group, and the `failure` that this
-    /// one has reported. `has_intervened` is whether it has recreated, delayed or exhausted the
-    /// group.
+    /// Updates the metrics after a reconcile of a group. `failure` is the failure that the
+    /// reconcile reported. `has_intervened` says whether it recreated the group, delayed that, or
+    /// marked the group exhausted.
     pub(super) fn observe(
         &self,
         snapshot: &GroupSnapshot,
@@ -187,9 +191,10 @@ impl GroupMetrics {
             }
             None => TrackedGroup::new(lws, leader),
         };
-        // Otherwise this would keep a version alive that the cache has dropped.
+        // Keep the latest version of the pod, so that the old version's memory can be freed.
         group.leader = leader.clone();
-        // An older group may have been ready before, and the previous manager may have timed it.
+        // Time only groups created since the election. The previous manager may have timed older
+        // groups.
         let created = leader
             .meta
             .creation_timestamp
@@ -227,14 +232,15 @@ impl GroupMetrics {
             group.unready_since = Some(now);
         }
 
-        // The recreation after a backoff is the second response to its failure.
+        // A recreation after a restart backoff is not the first response, because the failure was
+        // already counted when the backoff began.
         let is_first_response = has_intervened && !leader.is_recreate_pending();
         if let Some(failure) = failure
             && let Some(time) = &failure.time
             && (is_first_response || state.is_since_election(time.0))
         {
             state.blame_node(&mut group, failure);
-            // A group that is older than the election may have served until it failed.
+            // Assume that a group created before the election was serving until it failed.
             if group.has_served || created.is_none() {
                 state.begin_outage(&mut group, lws, leader, time.0);
             }
@@ -245,8 +251,9 @@ impl GroupMetrics {
         state.groups.insert(leader.key().clone(), group);
     }
 
-    /// Notes which leaders a set may remove, and discards the outages that it has caused itself.
-    /// Both are needed, because the reconcile of a removed group can finish before or after this.
+    /// Records which leaders a rollout or scale-down may delete, and discards outages that they
+    /// already caused. Both are needed, because a deleted group can be reconciled before or after
+    /// its set.
     pub(super) fn observe_set(&self, set: &SetView<'_>) {
         let lws = set.lws;
         self.observe_scale(lws);
@@ -260,7 +267,8 @@ impl GroupMetrics {
         }
         let previous = state.sets.remove(lws.key());
         let mut removable = previous.map(|it| it.removable).unwrap_or_default();
-        // An undo or a scale-up does not bring back a leader whose deletion has begun.
+        // Keep leaders that are already being deleted, even if the rollout or scale-down was since
+        // undone.
         let leaders: BTreeMap<_, _> = set.leaders.iter().map(|it| (&it.meta.uid, it)).collect();
         let is_observed = set.is_observed();
         removable.retain(|uid, key| match leaders.get(uid) {
@@ -307,7 +315,8 @@ impl GroupMetrics {
         state.roles.insert(role);
     }
 
-    /// Discards the state of a group whose leader is gone. It may never have been seen terminating.
+    /// Discards the state of a group whose leader is gone. Also records the loss of the leader,
+    /// because no reconcile may have seen it terminating.
     pub(super) fn forget_group(&self, leader: &ObjectKey, now: Timestamp) {
         let mut state = self.state.lock();
         if let Some(mut group) = state.groups.remove(leader) {
@@ -325,8 +334,9 @@ impl GroupMetrics {
         self.retain_roles(&mut state, |role| role.kind != kind || role.set != *set);
     }
 
-    /// Gives exactly `roles` their series, which start at zero so that `increase()` sees the first
-    /// event. A node has a series only after a failure, because a cluster can have thousands.
+    /// Creates the series of `roles` and removes those of all other roles. They start at zero, so
+    /// that `increase()` sees the first event. A node gets a series only after a failure, because a
+    /// cluster can have thousands.
     pub(super) fn export(
         &self,
         register: Registrar<'_>,
@@ -359,7 +369,7 @@ impl GroupMetrics {
     fn retain_roles(&self, state: &mut State, keep: impl Fn(&Role) -> bool) {
         for role in state.roles.iter().filter(|role| !keep(role)) {
             for histograms in self.by_role() {
-                // Before its first scrape, a role has only the series that were observed.
+                // Ignore a missing series. Before the first scrape, only the observed series exist.
                 let _ = histograms.remove_label_values(&role.labels());
             }
             let _ = self.refused_evictions.remove_label_values(&role.labels());
@@ -402,7 +412,8 @@ impl State {
         }
         group.has_failed = true;
         let replicas = lws.spec.replicas();
-        // During a surge, a move or a scale-down, the group may never get a replacement.
+        // Record no outage during a surge, a surge eviction or a scale-down, because the group may
+        // never be replaced.
         if lws.status.replicas > replicas || lws.has_surge_eviction() {
             return;
         }
@@ -410,7 +421,8 @@ impl State {
             lws: lws.meta.uid.clone(),
             replicas,
             leader: leader.key().clone(),
-            // A lost node or a deadline becomes a failure only after the group has been unready.
+            // Start the outage when the group became unready. A lost node or a missed deadline is
+            // reported as a failure only later.
             since: group.unready_since.map_or(time, |since| since.min(time)),
             failed_at: time,
             deleted: None,
@@ -419,7 +431,8 @@ impl State {
         outages.push(outage);
     }
 
-    /// Begins an outage for the deletion of a leader, unless a failure or its own set explains it.
+    /// Starts an outage because a serving group's leader was deleted. Does nothing if the group had
+    /// already failed, or if a rollout or scale-down deleted the leader.
     fn lose_leader(&mut self, group: &mut TrackedGroup, now: Timestamp) {
         if !group.has_served || group.has_failed {
             return;
@@ -444,7 +457,7 @@ impl State {
             failed_at: now,
             deleted: Some(leader.clone()),
         });
-        // A set cannot lack more groups than it has replicas.
+        // Drop the oldest outage, because a set cannot be missing more groups than it has replicas.
         if outages.len() > usize::try_from(set.replicas).unwrap_or_default() {
             outages.remove(0);
         }

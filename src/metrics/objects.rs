@@ -26,7 +26,8 @@ type Keys = BTreeSet<ObjectKey>;
 pub(super) fn gather(shared: &SharedRuntime, progress: &Progress) -> Result<Vec<MetricFamily>> {
     let registry = Registry::new();
     let register = Registrar(&registry);
-    // This comes first, because alerts take a set that a synced manager omits to be deleted.
+    // Read the sync state before the objects. Alerts treat a set as deleted if a synced manager
+    // does not export it.
     let synced = register.gauges(
         "lws_cache_synced",
         "Whether the initial LIST of a kind has completed",

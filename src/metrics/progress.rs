@@ -91,7 +91,8 @@ struct State {
     rolling: BTreeMap<(&'static str, ObjectKey), Timestamp>,
     /// Counter values by LeaderWorkerSet.
     counters: BTreeMap<ObjectKey, BTreeMap<Counter, u64>>,
-    /// The leader and action last counted for each group, so that a repeated write counts once.
+    /// The leader UID and action that were last counted for each group, so that a repeated write
+    /// counts once.
     counted: BTreeMap<ObjectKey, (Uid, Discriminant<Intervention>)>,
     /// The result of [`Progress::blocked`], as of the last reconcile of each DisaggregatedSet.
     blocked: BTreeMap<ObjectKey, BTreeMap<u32, bool>>,
@@ -129,13 +130,15 @@ impl Progress {
                 });
                 let conditions = &snapshot.lws.status.conditions;
                 let rolling = find_true(conditions, "UpdateInProgress");
-                // A rollout is timed until its groups are ready, after `UpdateInProgress` ends.
+                // After `UpdateInProgress` ends, keep timing the rollout until its groups are
+                // ready.
                 if rolling.is_some() || find_true(conditions, "Progressing").is_none() {
                     self.observe_rollout("lws", key, rolling, now);
                 }
             }
             Planned::Group(snapshot, planned) => {
-                // Until all writes succeed, the failure may be an artifact of a stale cache.
+                // Count the failure only if all writes succeeded. Otherwise it may come from a
+                // stale cache.
                 let failure = if reconcile.executor.outcome().is_complete() {
                     planned.failure.as_ref()
                 } else {
@@ -160,9 +163,11 @@ impl Progress {
             Planned::DisaggregatedSet(snapshot, planned) => {
                 let conditions = &snapshot.ds.status.conditions;
                 match find_true(conditions, "Progressing") {
-                    // A creation, a scaling or a recovery does not start a rollout.
+                    // Without old children, the set is being created, scaled or recovered, which is
+                    // not a rollout.
                     Some(_) if !snapshot.has_old_children() => {}
-                    // Exceeding `progressDeadlineSeconds` does not complete one.
+                    // A rollout that exceeded `progressDeadlineSeconds` is not complete, so keep
+                    // timing it.
                     None if find_true(conditions, "Stalled").is_some() => {}
                     rolling => self.observe_rollout("ds", key, rolling, now),
                 }

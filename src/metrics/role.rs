@@ -5,13 +5,13 @@ use lws_core::model::{Kind, Lws, ObjectKey};
 
 /// A role of a DisaggregatedSet, or a LeaderWorkerSet that is not part of one.
 ///
-/// A DisaggregatedSet has a LeaderWorkerSet for each role, slice and revision. A series for each of
-/// those would restart with every rollout, and show each retired revision as an outage.
+/// Series are labeled by role, not by child LeaderWorkerSet. Otherwise they would restart with
+/// every rollout, and each retired revision would look like an outage.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Role {
     pub kind: Kind,
     pub set: ObjectKey,
-    /// Empty for a LeaderWorkerSet, and for a DisaggregatedSet as a whole.
+    /// The role's name. Empty for a LeaderWorkerSet, and for a DisaggregatedSet as a whole.
     pub name: String,
 }
 

@@ -19,7 +19,7 @@ use rcgen::{CertificateParams, KeyPair, PKCS_ECDSA_P256_SHA256};
 use super::{AuthError, Authorizer, Metrics};
 use crate::listen;
 
-/// controller-runtime's default, where existing manifests mount the certificate.
+/// The certificate directory. It is controller-runtime's default, which existing manifests use.
 const CERT_DIR: &str = "/tmp/k8s-metrics-server/serving-certs";
 const MAX_CONNECTIONS: usize = 64;
 const PATH: &str = "/metrics";

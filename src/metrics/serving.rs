@@ -64,7 +64,8 @@ fn export_ds(key: &ObjectKey, cache: &Cache, gauges: &Gauges, usage: &mut Usage)
     for role in &ds.spec.roles {
         usage.entry(Role::of_ds(key, &role.name)).or_default();
     }
-    // These include the roles that a rollout is removing.
+    // Iterate over the children, because they include roles that a rollout is removing from the
+    // spec.
     for child in cache.children_of(key) {
         if child.meta.is_controlled_by(&ds.meta.uid) {
             let role = Role::of(child);
@@ -74,8 +75,9 @@ fn export_ds(key: &ObjectKey, cache: &Cache, gauges: &Gauges, usage: &mut Usage)
     }
 }
 
-/// Exports the series without a role. A request needs every role of one slice and revision, so each
-/// of those counts the ready groups of the role that has the fewest.
+/// Exports the series for a DisaggregatedSet as a whole, with an empty `role` label. A request
+/// needs all roles of one slice and revision, so each slice and revision counts the ready groups of
+/// its least ready role.
 fn export_matched_groups(ds: &Ds, cache: &Cache, gauges: &Gauges) {
     let mut revisions: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for child in cache.children_of(&ds.meta.key) {
@@ -95,8 +97,8 @@ fn export_matched_groups(ds: &Ds, cache: &Cache, gauges: &Gauges) {
     gauges.set_groups(&Role::of_ds(&ds.meta.key, ""), &ds.meta, desired, ready);
 }
 
-/// Returns 0 for a set that is going away, because it loses its groups on purpose. In a terminating
-/// namespace, the pods are deleted before the set is.
+/// Returns `replicas`, or 0 if the set or its namespace is being deleted, so that the intended loss
+/// of groups fires no alert. In a terminating namespace, the pods are deleted before the set.
 fn desired_groups(set: &Meta, replicas: Option<i32>, cache: &Cache) -> Option<i32> {
     if set.is_terminating() || cache.is_namespace_terminating(&set.key.namespace) {
         return Some(0);
@@ -109,7 +111,7 @@ type Usage = BTreeMap<Role, Unused>;
 /// The resources of the groups that do not serve.
 #[derive(Default)]
 struct Unused {
-    /// The groups that are [partial](Members::is_partially_scheduled).
+    /// The number of [partially scheduled](Members::is_partially_scheduled) groups.
     partially_scheduled_groups: i64,
     accelerators: i64,
 }
@@ -122,7 +124,7 @@ impl Unused {
             if leader.is_some_and(|leader| serves(leader, cache)) {
                 continue;
             }
-            // Workers keep their accelerators after their leader is gone.
+            // Include workers whose leader is gone, because they still hold their accelerators.
             let workers = cache
                 .group(key)
                 .into_iter()
@@ -157,7 +159,7 @@ fn serves(leader: &Pod, cache: &Cache) -> bool {
 struct Gauges {
     desired: IntGaugeVec,
     ready: IntGaugeVec,
-    partial: IntGaugeVec,
+    partially_scheduled: IntGaugeVec,
     idle_accelerators: IntGaugeVec,
     replacement_wait: IntGaugeVec,
     surge_eviction: IntGaugeVec,
@@ -167,7 +169,8 @@ struct Gauges {
 
 impl Gauges {
     fn register(register: Registrar<'_>) -> Result<Self> {
-        // With the UID, an alert can tell a set that has served from a new one with its name.
+        // The UID lets an alert distinguish a set that has served from a new set with the same
+        // name.
         let with_uid = [Role::LABELS.as_slice(), ["uid"].as_slice()].concat();
         let set_labels = ["kind", "namespace", "name"];
         Ok(Self {
@@ -181,9 +184,9 @@ impl Gauges {
                 "Ready groups of all revisions and slices",
                 &with_uid,
             )?,
-            partial: register.gauges(
+            partially_scheduled: register.gauges(
                 "lws_role_partially_scheduled_groups",
-                "Groups that hold some of their nodes or quota, and are refused the rest",
+                "Groups with some scheduled pods, whose other pods lack node capacity or quota",
                 &Role::LABELS,
             )?,
             idle_accelerators: register.gauges(
@@ -198,7 +201,7 @@ impl Gauges {
             )?,
             surge_eviction: register.gauges(
                 "lws_set_surge_eviction",
-                "Whether the condition Moving is True",
+                "Whether the condition SurgeEviction is True",
                 &set_labels,
             )?,
             node_lost: register.gauges(
@@ -225,7 +228,7 @@ impl Gauges {
 
     fn set_unused(&self, role: &Role, unused: &Unused) {
         let labels = role.labels();
-        self.partial
+        self.partially_scheduled
             .with_label_values(&labels)
             .set(unused.partially_scheduled_groups);
         self.idle_accelerators
@@ -233,7 +236,8 @@ impl Gauges {
             .set(unused.accelerators);
     }
 
-    /// Keeps the largest value among the LeaderWorkerSets that run `role`.
+    /// Sets the gauge to the highest `waitForReplacementSeconds` among the LeaderWorkerSets of
+    /// `role`.
     fn raise_replacement_wait(&self, role: &Role, lws: &Lws) {
         let seconds = lws.replacement_wait().unwrap_or_default().as_secs();
         let gauge = self.replacement_wait.with_label_values(&role.labels());

@@ -22,7 +22,7 @@ use crate::identity;
 use crate::metrics::WatchMetrics;
 use crate::trimmed::Trimmed;
 
-/// Number of consecutive error responses at which events start to be emitted.
+/// The number of consecutive error responses after which a watch failure is reported as an event.
 const REPORT_AFTER: u32 = 3;
 const EVENT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum characters in the note of an event. Even 4-byte characters fit its 1 KiB limit.
@@ -123,7 +123,8 @@ impl Monitor {
                 match cause {
                     kube::Error::Api(status) => Some(status.message.clone()),
                     kube::Error::SerdeError(error) => Some(error.to_string()),
-                    // An unreachable API server would not receive the event either.
+                    // Emit no event if the API server is unreachable, because posting it would fail
+                    // too.
                     _ => None,
                 }
             }
@@ -241,7 +242,7 @@ mod tests {
             .boxed();
         let metrics = &monitor.metrics;
 
-        // The list yields Init, InitApply and InitDone. Then come three denied watch requests.
+        // The list emits Init, InitApply and InitDone. Then come three denied watch requests.
         stream.by_ref().take(6).count().await;
         assert_eq!(metrics.undecodable.get(), 1);
         assert_eq!((metrics.failing.get(), metrics.errors.get()), (1, 3));

@@ -1,8 +1,9 @@
-//! The client of one watch. It handles two things that kube's `watcher` does not expose.
+//! Wraps the client of one watch to work around two limitations of kube's `watcher`:
 //!
-//! The watcher yields nothing when a watch request succeeds, so a recovered watch without events
-//! cannot be distinguished from a failing one. It also fails a whole list on one byte of invalid
-//! UTF-8, which raw JSON fields such as the `data` of a ControllerRevision can hold.
+//! - It emits nothing when a watch request succeeds, so a recovered watch without events looks like
+//!   a failing one.
+//! - It fails a whole list on one byte of invalid UTF-8, which raw JSON fields such as the `data`
+//!   of a ControllerRevision can contain.
 
 use std::sync::Arc;
 

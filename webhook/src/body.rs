@@ -10,7 +10,8 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::handlers::{bad_request, too_large};
 
-/// An AdmissionReview contains at most two objects, and the API server accepts 3 MiB for each.
+/// The size limit of a request body. An AdmissionReview contains at most two objects, and the API
+/// server accepts 3 MiB for each.
 const MAX_BODY_BYTES: usize = (7 << 20) - 1;
 /// The API server waits at most this long for a webhook.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);

@@ -4,8 +4,8 @@
 //! Under a `disruptionPolicy`, a request to evict a worker pod evicts its leader pod instead, so
 //! that a PodDisruptionBudget counts whole groups.
 //!
-//! It is the only webhook with side effects, so it authenticates its caller. It also sees every
-//! eviction in the cluster, so a request that it cannot read gets an HTTP error, which
+//! This is the only webhook with side effects, so it authenticates its caller. It sees every
+//! eviction in the cluster, so it must fail open. An unreadable request gets an HTTP error, which
 //! `failurePolicy: Ignore` turns into an approval.
 
 mod token;
@@ -48,9 +48,10 @@ use crate::routes::json_response;
 const MAX_BODY_BYTES: usize = 1 << 20;
 const MAX_BUFFERED_BODIES: usize = 8;
 const MAX_REQUESTS_PER_NAMESPACE: usize = 16;
-/// Shorter than the webhook's `timeoutSeconds`, after which the worker itself would be evicted.
+/// The time limit for a response. It must be shorter than the webhook's `timeoutSeconds`, after
+/// which the API server would evict the worker itself.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
-/// The time within which the cache usually shows an eviction that is in flight.
+/// How long it usually takes until an eviction is visible in the cache.
 const CACHE_DELAY: Duration = Duration::from_secs(1);
 const API_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -59,7 +60,8 @@ struct Review {
     request: ReviewRequest,
 }
 
-/// The fields of an AdmissionRequest that are read. Clients may attach any metadata to an Eviction.
+/// The fields of an AdmissionRequest that this webhook reads. The Eviction's metadata is not
+/// decoded, because clients can put anything in it.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct ReviewRequest {
@@ -79,43 +81,45 @@ struct ReviewObject {
 /// The result of an eviction. Its name is the label of `lws_evictions_total`.
 #[derive(strum::IntoStaticStr, strum::VariantNames)]
 #[strum(serialize_all = "snake_case")]
-enum Outcome {
+enum EvictionOutcome {
     Allowed,
     /// The leader pod with this name was evicted instead.
     Forwarded(Arc<str>),
-    /// A PodDisruptionBudget or the `disruptionPolicy` keeps the group.
+    /// A PodDisruptionBudget or the `disruptionPolicy` refuses the eviction, with this message.
     Blocked(String),
     /// The group is already being evicted or replaced.
     Waiting,
     NotFound,
-    /// Only the object of the pod is left.
+    /// The pod's containers have exited, and only the Pod object remains.
     Stopped,
     Conflict,
     Error(String),
 }
 
-impl From<Outcome> for Status {
-    fn from(outcome: Outcome) -> Self {
+impl From<EvictionOutcome> for Status {
+    fn from(outcome: EvictionOutcome) -> Self {
         // Clients retry only on 429. `kubectl drain` treats 404 as success and aborts otherwise.
         let retry = |message: &str| Self::failure(message, "TooManyRequests").with_code(429);
         match outcome {
-            Outcome::Allowed => Self::success(),
-            Outcome::Forwarded(leader) => retry(&format!(
+            EvictionOutcome::Allowed => Self::success(),
+            EvictionOutcome::Forwarded(leader) => retry(&format!(
                 "evicted the leader {leader}; this pod is deleted once the leader has exited"
             )),
-            Outcome::Blocked(message) | Outcome::Error(message) => retry(&message),
-            Outcome::Waiting => retry("an eviction or replacement of the group is in progress"),
-            Outcome::NotFound => Self::failure(
+            EvictionOutcome::Blocked(message) | EvictionOutcome::Error(message) => retry(&message),
+            EvictionOutcome::Waiting => {
+                retry("an eviction or replacement of the group is in progress")
+            }
+            EvictionOutcome::NotFound => Self::failure(
                 "the pod is already deleted; to evict its new replacement, set a UID precondition",
                 "NotFound",
             )
             .with_code(404),
-            Outcome::Stopped => Self::failure(
+            EvictionOutcome::Stopped => Self::failure(
                 "the pod has stopped; its object is kept until its exhausted group is recovered",
                 "NotFound",
             )
             .with_code(404),
-            Outcome::Conflict => {
+            EvictionOutcome::Conflict => {
                 Self::failure("the pod does not match the preconditions", "Conflict").with_code(409)
             }
         }
@@ -138,8 +142,9 @@ pub struct Evictions {
 impl Evictions {
     /// Creates the endpoint. Both functions read the cache, and are called on a blocking thread.
     ///
-    /// `report_refusal` receives each pod whose eviction is left to the API server. If a budget is
-    /// going to refuse it, the function emits an event and counts it.
+    /// `report_refusal` is called for each pod whose eviction is passed on to the API server. It
+    /// must emit an event and count the refusal if a PodDisruptionBudget is going to refuse that
+    /// eviction.
     pub fn new(
         client: Client,
         metrics: Metrics,
@@ -147,7 +152,7 @@ impl Evictions {
         report_refusal: impl Fn(&ObjectKey) + Send + Sync + 'static,
     ) -> Arc<Self> {
         metrics.init_series(PATH);
-        metrics.init_evictions(<Outcome as strum::VariantNames>::VARIANTS);
+        metrics.init_evictions(<EvictionOutcome as strum::VariantNames>::VARIANTS);
         Arc::new(Self {
             client,
             decide: Box::new(decide),
@@ -202,11 +207,13 @@ impl Evictions {
         };
         let decision = self.decide(&request).await;
         let outcome = if decision == EvictionDecision::Allow {
-            // No deadline applies, or a slow cache could deny the eviction of an unrelated pod.
+            // Apply no deadline here. A timeout is a denial, so a slow cache would block the
+            // eviction of unrelated pods.
             self.allow(request.pod, &options).await
         } else {
-            // The task outlives the response: an eviction that is cancelled after the API server
-            // has counted it in the PodDisruptionBudget would block the next one for 2 minutes.
+            // Run in a task that continues after the deadline. If an eviction were cancelled after
+            // the API server counted it in the PodDisruptionBudget, it would block the next one for
+            // 2 minutes.
             let task = tokio::spawn(self.clone().execute(decision, request, options));
             match timeout_at(deadline, task).await {
                 Ok(Ok(Ok(outcome) | Err(outcome))) => outcome,
@@ -228,11 +235,12 @@ impl Evictions {
     async fn decide(self: &Arc<Self>, request: &EvictionRequest) -> EvictionDecision {
         let (this, copy) = (self.clone(), request.clone());
         let decision = self.read_cache(&request.pod.namespace, move || (this.decide)(&copy));
-        // A bug here must not block every node drain in the cluster.
+        // Allow the eviction after a panic, so that a bug cannot block every node drain in the
+        // cluster.
         decision.await.unwrap_or(EvictionDecision::Allow)
     }
 
-    /// Runs `read` on a blocking thread, of which a namespace gets only its share. Returns `None`
+    /// Runs `read` on a blocking thread, within the namespace's concurrency limit. Returns `None`
     /// after a panic.
     // Test: `evictions_wait_only_for_the_decisions_of_their_own_namespace`.
     async fn read_cache<T: Send + 'static>(
@@ -253,28 +261,29 @@ impl Evictions {
         result.ok()
     }
 
-    /// Allows the eviction of `pod`, and reports it if a budget is going to refuse it. That
-    /// precedes the response, because afterwards the eviction itself may close the budget.
-    async fn allow(self: &Arc<Self>, pod: ObjectKey, options: &DeleteOptions) -> Outcome {
+    /// Allows the eviction of `pod`, and reports if a PodDisruptionBudget is going to refuse it.
+    /// The check runs before the response, because the eviction itself may use up the budget.
+    async fn allow(self: &Arc<Self>, pod: ObjectKey, options: &DeleteOptions) -> EvictionOutcome {
         if options.dry_run.is_some() {
-            return Outcome::Allowed;
+            return EvictionOutcome::Allowed;
         }
         let (this, namespace) = (self.clone(), pod.namespace.clone());
         self.read_cache(&namespace, move || (this.report_refusal)(&pod))
             .await;
-        Outcome::Allowed
+        EvictionOutcome::Allowed
     }
 
-    /// Sends the API requests that `decision` needs. `Err` is the outcome of one that did not
-    /// succeed, and is reported to the client like any other.
+    /// Sends the API requests that `decision` needs, and returns the outcome for the client. `Err`
+    /// holds the outcome if a request did not succeed, and callers treat it like `Ok`.
     async fn execute(
         self: Arc<Self>,
         mut decision: EvictionDecision,
         mut request: EvictionRequest,
         options: DeleteOptions,
-    ) -> Result<Outcome, Outcome> {
+    ) -> Result<EvictionOutcome, EvictionOutcome> {
         let pods = Api::<WirePod>::namespaced(self.client.clone(), &request.pod.namespace);
-        // Each read fills a field of the request, so neither is asked for twice.
+        // Fetch the data that the decision asks for. The loop ends because each read fills in a
+        // field of `request`, which is then not asked for again.
         loop {
             match &decision {
                 EvictionDecision::ReadNode { node, created } => {
@@ -306,15 +315,20 @@ impl Evictions {
             };
             let patch = Patch::Merge(patch);
             let mark = pods.patch_metadata(&leader.name, &params, &patch);
-            // This review can be part of an eviction that is in flight under the leader's own key.
+            // Use a separate `in_flight` key. This webhook call may result from our own eviction of
+            // the leader, which already uses the leader's key.
             let key = leader.sibling(&format!("{}/mark", leader.name));
             let sent = self.send(&key, mark).await;
-            // After a conflict, the mark is that of another request, or the retry writes it. After
-            // a denial or an error, the wait might never end.
+            // Refuse the eviction for now if the leader got its eviction-request annotation, or
+            // will get it from another request or the client's retry. After a denial or an error,
+            // evict without a surge group, because the wait might never end.
             if let Some(message) = refusal
-                && matches!(sent, Ok(_) | Err(Outcome::Waiting | Outcome::Blocked(_)))
+                && matches!(
+                    sent,
+                    Ok(_) | Err(EvictionOutcome::Waiting | EvictionOutcome::Blocked(_))
+                )
             {
-                return Ok(Outcome::Blocked(message));
+                return Ok(EvictionOutcome::Blocked(message));
             }
             request.skips_surge_eviction = true;
             decision = self.decide(&request).await;
@@ -322,12 +336,16 @@ impl Evictions {
         if let EvictionDecision::EvictLeader { leader, uid, then } = decision {
             let evicted = self.evict_leader(&pods, &leader, &uid, &options).await;
             decision = match (evicted, *then) {
-                // A dry run would be retried forever, because the pod never disappears.
+                // Allow a dry run. The client would retry a 429 forever, because the pod never
+                // disappears.
                 (Ok(()), _) if options.dry_run.is_some() => EvictionDecision::Allow,
-                (Ok(()), EvictionDecision::Wait) => return Ok(Outcome::Forwarded(leader.name)),
+                (Ok(()), EvictionDecision::Wait) => {
+                    return Ok(EvictionOutcome::Forwarded(leader.name));
+                }
                 (Ok(()), then) => then,
-                // The request for another pod may be evicting the leader. By the client's retry,
-                // the worker could be terminating with its own grace period.
+                // Another request may be evicting the leader, so wait for that instead of refusing.
+                // By the time the client retries, the worker could already be terminating with its
+                // own grace period instead of the requested one.
                 (Err(refusal), EvictionDecision::DeleteWorker(_)) => {
                     self.await_leader_eviction(&request).await.ok_or(refusal)?
                 }
@@ -342,55 +360,58 @@ impl Evictions {
         let pod = &request.pod;
         Ok(match decision {
             EvictionDecision::Allow => self.allow(pod.clone(), &options).await,
-            EvictionDecision::Wait => Outcome::Waiting,
-            // Clients do not retry after a 404 or 409, so neither may rest on a stale cache.
+            EvictionDecision::Wait => EvictionOutcome::Waiting,
+            // Confirm with the API server, because the cache may be stale and clients do not retry
+            // a 404 or 409.
             EvictionDecision::Conflict => {
                 match self.send(pod, pods.get_metadata_opt(&pod.name)).await? {
-                    None => Outcome::NotFound,
+                    None => EvictionOutcome::NotFound,
                     Some(stored) if request.matches(&Meta::filtered(&stored.metadata)) => {
-                        Outcome::Waiting
+                        EvictionOutcome::Waiting
                     }
-                    Some(_) => Outcome::Conflict,
+                    Some(_) => EvictionOutcome::Conflict,
                 }
             }
             EvictionDecision::Replaced { is_bound: false } => {
                 let stored = self.send(pod, pods.get_opt(&pod.name)).await?;
                 if stored.is_some_and(|stored| Pod::from(stored).is_bound()) {
-                    Outcome::Waiting
+                    EvictionOutcome::Waiting
                 } else {
-                    Outcome::NotFound
+                    EvictionOutcome::NotFound
                 }
             }
-            EvictionDecision::Replaced { is_bound: true } => Outcome::NotFound,
-            EvictionDecision::Exited => Outcome::Stopped,
+            EvictionDecision::Replaced { is_bound: true } => EvictionOutcome::NotFound,
+            EvictionDecision::Exited => EvictionOutcome::Stopped,
             EvictionDecision::Uncached => {
                 let stored = self.send(pod, pods.get_metadata_opt(&pod.name)).await?;
                 match stored.map(|stored| Meta::filtered(&stored.metadata)) {
-                    None => Outcome::NotFound,
+                    None => EvictionOutcome::NotFound,
                     Some(meta) if meta.lws_key().is_some() && is_new(&meta, Timestamp::now()) => {
-                        Outcome::Waiting
+                        EvictionOutcome::Waiting
                     }
-                    Some(_) => Outcome::Allowed,
+                    Some(_) => EvictionOutcome::Allowed,
                 }
             }
-            EvictionDecision::Refuse(message) => Outcome::Blocked(message),
+            EvictionDecision::Refuse(message) => EvictionOutcome::Blocked(message),
             EvictionDecision::DeleteWorker(uid) => {
                 self.send(pod, pods.delete(&pod.name, &deletion(&uid, &options)))
                     .await?;
-                // The API server consults no budget for a terminating pod.
-                Outcome::Allowed
+                // Allow the eviction. The pod is now terminating, so the API server checks no
+                // PodDisruptionBudget.
+                EvictionOutcome::Allowed
             }
             // The cache changed between two decisions, so the client's retry starts over.
             EvictionDecision::ReadLabels
             | EvictionDecision::ReadNode { .. }
             | EvictionDecision::Delay
             | EvictionDecision::MarkLeader { .. }
-            | EvictionDecision::EvictLeader { .. } => Outcome::Waiting,
+            | EvictionDecision::EvictLeader { .. } => EvictionOutcome::Waiting,
         })
     }
 
-    /// Returns the next decision once the cache shows that another request has evicted the leader.
-    /// That takes up to twice [`CACHE_DELAY`], because that eviction may itself be delayed.
+    /// Waits until the cache shows that another request has evicted the leader, and returns the new
+    /// decision. Gives up after twice [`CACHE_DELAY`], which allows for that eviction being delayed
+    /// once.
     async fn await_leader_eviction(
         self: &Arc<Self>,
         request: &EvictionRequest,
@@ -406,14 +427,14 @@ impl Evictions {
         None
     }
 
-    /// Evicts a leader in place of its worker. That request passes through this webhook too.
+    /// Evicts a leader instead of its worker. That eviction passes through this webhook too.
     async fn evict_leader(
         &self,
         pods: &Api<WirePod>,
         leader: &ObjectKey,
         uid: &Uid,
         options: &DeleteOptions,
-    ) -> Result<(), Outcome> {
+    ) -> Result<(), EvictionOutcome> {
         let (eviction, params) = (eviction(leader, uid, options), PostParams::default());
         let evict = pods.create_subresource("eviction", &leader.name, &params, &eviction);
         let _: Status = self.send(leader, evict).await?;
@@ -423,13 +444,14 @@ impl Evictions {
         Ok(())
     }
 
-    /// Sends an API request on behalf of `pod`, unless one is in flight or its namespace has too
-    /// many. Workers that are evicted together thus cause only one eviction of their leader.
+    /// Sends an API request for `pod`. Returns `Waiting` instead if a request for that pod is in
+    /// flight, or if its namespace has too many. Workers that are evicted together thus evict their
+    /// leader only once.
     async fn send<T>(
         &self,
         pod: &ObjectKey,
         request: impl Future<Output = kube::Result<T>>,
-    ) -> Result<T, Outcome> {
+    ) -> Result<T, EvictionOutcome> {
         {
             let mut in_flight = self.in_flight.lock();
             let in_namespace = in_flight
@@ -437,7 +459,7 @@ impl Evictions {
                 .filter(|key| key.namespace == pod.namespace)
                 .count();
             if in_namespace >= MAX_REQUESTS_PER_NAMESPACE || in_flight.contains(pod) {
-                return Err(Outcome::Waiting);
+                return Err(EvictionOutcome::Waiting);
             }
             in_flight.insert(pod.clone());
         }
@@ -446,21 +468,25 @@ impl Evictions {
         response
             .map_err(|_| timed_out())?
             .map_err(|error| match error {
-                kube::Error::Api(status) if matches!(status.code, 404 | 409) => Outcome::Waiting,
-                kube::Error::Api(status) if status.code == 429 => {
-                    Outcome::Blocked(format!("pod {}: {}", pod.name, status.message))
+                kube::Error::Api(status) if matches!(status.code, 404 | 409) => {
+                    EvictionOutcome::Waiting
                 }
-                // RBAC or an admission policy would deny each retry too. The budget still applies
-                // to the pod that the client asked for.
+                kube::Error::Api(status) if status.code == 429 => {
+                    EvictionOutcome::Blocked(format!("pod {}: {}", pod.name, status.message))
+                }
+                // RBAC or an admission policy would deny every retry, so let the API server handle
+                // the original eviction. It still applies any PodDisruptionBudget to that pod.
                 kube::Error::Api(status) if matches!(status.code, 400 | 403 | 422) => {
                     warn!(
                         %pod,
                         error = %status.message,
                         "request denied; leaving the eviction to the API server"
                     );
-                    Outcome::Allowed
+                    EvictionOutcome::Allowed
                 }
-                error => Outcome::Error(format!("pod {}: {}", pod.name, error_chain(&error))),
+                error => {
+                    EvictionOutcome::Error(format!("pod {}: {}", pod.name, error_chain(&error)))
+                }
             })
     }
 }
@@ -511,8 +537,8 @@ fn deletion(uid: &Uid, options: &DeleteOptions) -> DeleteParams {
     }
 }
 
-fn timed_out() -> Outcome {
-    Outcome::Error("timed out waiting for the API server".to_owned())
+fn timed_out() -> EvictionOutcome {
+    EvictionOutcome::Error("timed out waiting for the API server".to_owned())
 }
 
 #[cfg(test)]

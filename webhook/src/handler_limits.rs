@@ -43,8 +43,8 @@ impl HandlerLimits {
     ) -> Option<[OwnedSemaphorePermit; 2]> {
         let new = || Semaphore::new(MAX_HANDLERS_PER_NAMESPACE);
         let own = self.namespaces.get_or_insert_with(namespace, new);
-        // A namespace's backlog waits for its own semaphore. The shared ones are FIFO, so
-        // namespaces alternate in them.
+        // Take the namespace's permit first, so that its backlog waits here. The shared semaphores
+        // are FIFO, so namespaces then alternate in them.
         let permit = own.acquire_owned().await.ok()?;
         let is_small = body.len() <= MAX_SMALL_BODY_BYTES
             && JsonSize::estimate(body).total <= MAX_SMALL_PARSED_BYTES;

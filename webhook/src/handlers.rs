@@ -33,7 +33,7 @@ const MAX_WARNINGS: usize = 64;
 pub struct PodPolicy {
     /// Whether a `disruptionPolicy` applies to a leader.
     pub has_disruption_policy: bool,
-    /// The leaders that are denied, because other groups need their quota.
+    /// Which new leader pods to deny, so that other groups can use the ResourceQuota first.
     pub leader_denial: LeaderDenial,
     /// The nodes that the pod should avoid.
     pub avoided_nodes: AvoidedNodes,
@@ -65,10 +65,11 @@ pub(crate) enum Webhook {
     MutateDs,
     #[strum(serialize = "/validate-disaggregatedset-x-k8s-io-v1-disaggregatedset")]
     ValidateDs,
-    /// Receives Deployments too.
+    /// Mutates StatefulSets and, despite its path, Deployments.
     #[strum(serialize = "/mutate-apps-v1-statefulset")]
     MutateWorkload,
-    /// Receives the Scales of workloads and of a DisaggregatedSet's children too.
+    /// Validates workloads, and the `scale` subresource of workloads and of a DisaggregatedSet's
+    /// children.
     #[strum(serialize = "/validate-apps-v1-workload")]
     ValidateWorkload,
     #[strum(serialize = "/mutate--v1-pod")]
@@ -113,8 +114,8 @@ impl Webhook {
         if self == Self::Convert {
             return Ok(convert(&review));
         }
-        // The objects stay raw JSON. `DynamicObject` fails on metadata that the API server accepts,
-        // such as a timestamp at the end of the year 9999.
+        // Keep the objects as raw JSON. `DynamicObject` fails on some metadata that the API server
+        // accepts, such as a timestamp at the end of the year 9999.
         let [object, old] = ["/request/object", "/request/oldObject"].map(|pointer| {
             review
                 .pointer_mut(pointer)
@@ -163,11 +164,13 @@ impl Webhook {
         }
         let user = request.user_info.username.as_deref().unwrap_or_default();
         let metadata = if request.sub_resource.as_deref() == Some("scale") {
-            // A Scale has neither labels nor owners. The manager never writes one.
+            // A Scale has no labels or owners, so look up its object. The user need not be checked,
+            // because the manager never writes a Scale.
             let key = ObjectKey::new(request.namespace.as_deref()?, &request.name);
             (context.metadata_of)(&Target::new(kind, key))?
         } else if requester::is_manager(user, &context.manager_user) {
-            // The field manager is not checked, because upstream names none when it scales a role.
+            // Allow the manager's user with any field manager, because upstream sets none when it
+            // scales a role.
             return None;
         } else {
             replicas::metadata(object)?
@@ -238,7 +241,8 @@ impl Webhook {
                 let mut policy = pod::labeled_lws(object, namespace)
                     .map(|lws| (context.policy_of)(&lws, revision.unwrap_or_default()))
                     .unwrap_or_default();
-                // A policy that forbids the preferences must not fail the dry run of a template.
+                // Add no node affinity against avoided nodes in a dry run. If an admission policy
+                // forbids that affinity, the template would otherwise count as rejected.
                 // Test: `preferences_that_a_policy_forbids_keep_no_group_down`.
                 if request.dry_run {
                     policy.avoided_nodes = AvoidedNodes::default();
@@ -360,7 +364,8 @@ fn malformed(error: impl std::error::Error) -> Box<Status> {
 
 /// Serializes a response as an AdmissionReview.
 pub(crate) fn encode(mut response: AdmissionResponse) -> Vec<u8> {
-    // kube writes the patch as an array of numbers, which is about three times as long as base64.
+    // Encode the patch as base64. kube would write an array of numbers, which is three times as
+    // long.
     let patch = response.patch.take().map(ByteString);
     let mut review = json!(response.into_review());
     if let (Some(patch), Some(Value::Object(response))) = (patch, review.get_mut("response")) {

@@ -16,7 +16,8 @@ use tokio_rustls::TlsConnector;
 
 use crate::certs::CertStore;
 
-/// Long enough for a TCP retransmission, in case a connection flood overflows the accept queue.
+/// The time limit for the handshake. It allows a TCP retransmission, in case a connection flood
+/// overflows the accept queue.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The readiness check of a webhook server.

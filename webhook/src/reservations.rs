@@ -1,7 +1,7 @@
 //! Shares a fixed number of connections or buffered bytes between untrusted clients.
 //!
-//! With a plain semaphore, whichever client fills it first blocks all others. A [`ReservationPool`]
-//! instead makes room by cancelling ("evicting") reservations of the client that uses the most.
+//! With a plain semaphore, whichever client fills it first blocks all others. A full
+//! [`ReservationPool`] instead cancels ("evicts") reservations of the client that uses the most.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -15,7 +15,8 @@ use tokio_util::sync::CancellationToken;
 #[derive(Clone, Debug)]
 pub(crate) struct Owner {
     pub(crate) address: IpAddr,
-    /// Distinguishes tenants, whose requests all come from the API server. Empty if unknown.
+    /// The request's namespace, or empty if unknown. It distinguishes tenants, whose requests all
+    /// come from the API server's address.
     pub(crate) namespace: String,
 }
 
@@ -112,8 +113,8 @@ impl Reservations {
         self.entries.values().map(|entry| entry.amount).sum()
     }
 
-    /// Selects the entry to evict: the least recently used one of the address, and then the
-    /// namespace, that has reserved the most.
+    /// Selects the entry to evict. Picks the address that has reserved the most, then its namespace
+    /// that has reserved the most, and then the least recently used entry.
     ///
     /// The address comes first because a direct client can claim any namespace. For example, if the
     /// API server holds 6 MiB for namespace `a` and 2 MiB for `b`, and another client holds 7 MiB,

@@ -30,9 +30,9 @@ use crate::server::Peer;
 const JSON: &str = "application/json";
 /// Total size of all buffered request and response bodies.
 const BUFFER_BYTES: usize = 32 << 20;
-/// Minimum reservation per request. It makes a backlog of small requests reach the byte limit
-/// before the connection limit. The byte limit cancels requests of the busiest namespace only,
-/// whereas all namespaces share the connections of the API server.
+/// The minimum reservation per request, so that a backlog of small requests reaches the byte limit
+/// before the connection limit. The byte limit affects only the busiest namespace, whereas the
+/// connection limit affects all.
 const MIN_REQUEST_BYTES: usize = BUFFER_BYTES / (Admission::MAX_CONNECTIONS * 3 / 4);
 
 /// The admission endpoints and the resources that they share.
@@ -46,10 +46,14 @@ impl Admission {
     /// The connection limit for a server with these endpoints.
     pub const MAX_CONNECTIONS: usize = 512;
 
-    /// Creates the endpoints. Each request uses the latest value of `capabilities`.
-    /// `policy_of` looks a LeaderWorkerSet and revision up in the cache, and `metadata_of` the
-    /// object behind a Scale. Both run on a blocking thread.
-    /// `manager_user` is the user as which the controllers write.
+    /// Creates the endpoints.
+    ///
+    /// - `manager_user` is the Kubernetes user name of the controllers.
+    /// - `capabilities` is read again for each request.
+    /// - `policy_of` looks up a LeaderWorkerSet and revision in the cache.
+    /// - `metadata_of` looks up the object that a Scale refers to.
+    ///
+    /// Both lookups run on a blocking thread.
     pub fn new(
         manager_user: &str,
         capabilities: watch::Receiver<Capabilities>,
@@ -166,7 +170,8 @@ impl Admission {
         let handler = move || (webhook.handle(&body, &context), permit);
         let (response, _permit) = run_blocking(&self.context.metrics, handler).await?;
 
-        // Closing the connection is the only way to free a response that the client does not read.
+        // If this reservation is evicted, close the connection. That is the only way to free a
+        // response that the client does not read.
         let bytes = response?;
         let reservation = self
             .buffers

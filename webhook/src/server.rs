@@ -196,7 +196,8 @@ impl Connection {
             .timer(TokioTimer::new())
             .header_read_timeout(IDLE_TIMEOUT)
             .max_buf_size(IO_BUFFER_BYTES)
-            // Otherwise hyper may copy a response into a buffer that no memory limit covers.
+            // Use vectored writes. Otherwise hyper may copy a response into a buffer that no memory
+            // limit covers.
             .writev(true)
             .serve_connection(TokioIo::new(stream), service);
         let mut connection = pin!(connection);

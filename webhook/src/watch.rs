@@ -35,10 +35,11 @@ struct LastError {
 }
 
 impl LastError {
-    /// Records an item of the watch, and returns whether to warn of it.
+    /// Records an item of the watch stream, and returns whether to log it as a warning.
     fn update<K>(&mut self, event: &watcher::Result<Event<K>>) -> bool {
         let Err(error) = event else {
-            // `Init` precedes every attempt to list, so it shows no recovery.
+            // Reset the count, except on `Init`, which precedes every list attempt and so shows no
+            // recovery.
             if !matches!(event, Ok(Event::Init)) {
                 self.count = 0;
             }
@@ -47,7 +48,8 @@ impl LastError {
         let text = error_chain(error);
         self.count = if text == self.text { self.count + 1 } else { 1 };
         self.text = text;
-        // A healthy API server lets versions expire, and briefly answers 429 for a new CRD.
+        // Log 410 and 429 only if they repeat. A healthy API server expires resource versions, and
+        // briefly answers 429 for a new CRD.
         match api_status(error) {
             Some(status) if matches!(status.code, 410 | 429) => self.count == 3,
             Some(_) | None => self.count == 1,

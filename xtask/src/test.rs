@@ -44,7 +44,7 @@ pub struct Arguments {
 enum Part {
     /// Unit tests and a sample of the simulator's seeds (default).
     Unit,
-    /// The README's promises and the main features on a prebuilt control plane (default).
+    /// The README's claims and the main features on a prebuilt control plane (default).
     E2e,
     /// Formatting, clippy, documentation and drift of generated files.
     Lint,

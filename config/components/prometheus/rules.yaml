@@ -143,7 +143,7 @@ spec:
         description: Run `kubectl lws status {{ $labels.name }} -n {{ $labels.namespace }}` for the cause.
         runbook_url: docs/troubleshooting/alerts.md#lwsnoreadygroups
     - alert: LwsNodeLost
-      # A set with failurePolicy.nodeLost has the condition only until its groups have moved.
+      # A set with failurePolicy.nodeLost has the condition only until its groups are replaced.
       expr: max by (kind, namespace, name) (max_over_time(lws_set_node_lost[10m])) > 0
       labels: {severity: warning}
       annotations:
@@ -155,7 +155,7 @@ spec:
       for: 15m
       labels: {severity: warning}
       annotations:
-        summary: "{{ $labels.kind }} {{ $labels.namespace }}/{{ $labels.name }}{{ with $labels.role }}, role {{ . }},{{ end }} has had partly scheduled groups for 15 minutes."
+        summary: "{{ $labels.kind }} {{ $labels.namespace }}/{{ $labels.name }}{{ with $labels.role }}, role {{ . }},{{ end }} has had partially scheduled groups for 15 minutes."
         description: They occupy nodes but cannot serve. Run `kubectl lws status {{ $labels.name }} -n {{ $labels.namespace }}` for the scheduler's reason.
         runbook_url: docs/troubleshooting/alerts.md#lwspartiallyscheduledgroups
     - alert: LwsDisruptionUnprotected
@@ -164,7 +164,7 @@ spec:
       labels: {severity: warning}
       annotations:
         summary: "The disruptionPolicy of {{ $labels.kind }} {{ $labels.namespace }}/{{ $labels.name }} is not enforced."
-        description: A drain can take all of its groups at once. The condition DisruptionProtected gives the reason.
+        description: A drain can evict all of its groups at once. The condition DisruptionProtected gives the reason.
         runbook_url: docs/troubleshooting/alerts.md#lwsdisruptionunprotected
     - alert: LwsEvictionsBlocked
       expr: sum by (kind, namespace, name, role) (rate(lws_evictions_refused_total[5m])) > 0

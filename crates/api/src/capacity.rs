@@ -14,15 +14,16 @@ use crate::schema::is_zero;
 #[derive(Serialize, Deserialize, JsonSchema, Validate, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct CapacityPolicy {
-    /// Seconds that a group may hold nodes or quota while one of its pods gets none
-    /// (alpha extension). It can then be recreated, so that another such group in the namespace
-    /// gets the room. Set it above the time to provision a node. Defaults to 300. 0 disables it,
-    /// and the yields of a new revision that cannot serve.
+    /// Seconds that a group may occupy nodes or quota while one of its pods cannot be scheduled
+    /// (alpha extension). The group can then be recreated, so that another partially scheduled
+    /// group in the namespace gets the capacity. Set it above the time to provision a node.
+    /// Defaults to 300. 0 disables the deadline, and also the reclaiming of capacity from a new
+    /// revision that cannot serve.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[validate(range(min = 0))]
     pub scheduling_deadline_seconds: Option<i32>,
-    /// Makes new pods prefer other nodes to those on which groups keep failing (alpha extension).
-    /// Enabled by default. Set afterFailures to 0 to disable it.
+    /// Makes new pods avoid the nodes on which groups keep failing, if other nodes fit (alpha
+    /// extension). Enabled by default. Set afterFailures to 0 to disable it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub avoid_nodes: Option<AvoidNodes>,
 }
@@ -74,8 +75,9 @@ impl AvoidNodes {
             .clamp(1, MAX_AFTER_FAILURES)
     }
 
-    /// Returns `forSeconds`, or a day if it is absent or not positive. Half of the GPU faults in
-    /// the trace of InfiniteHBD (arXiv 2502.03885) last longer than 20 hours.
+    /// Returns `forSeconds`, or one day if it is absent or not positive. The default is that long
+    /// because half of the GPU faults in the InfiniteHBD trace (arXiv 2502.03885) last over 20
+    /// hours.
     pub fn period(&self) -> Duration {
         positive_seconds(self.for_seconds).unwrap_or(Duration::from_secs(86_400))
     }
@@ -89,31 +91,31 @@ pub const MAX_AVOIDED_NODES: usize = 100;
 /// The maximum length of `status.everAvailableRevisions`.
 pub const MAX_EVER_AVAILABLE_REVISIONS: usize = 10;
 
-/// A failure that counts against nodes.
+/// A group failure that counts toward avoiding nodes.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct NodeFailure {
-    /// Nodes of the group. One of them may be the cause, or none. Absent if Kubernetes has named
-    /// the pod that failed, so that the failure counts only against node.
+    /// Nodes of the failed group, any of which may be the cause. Absent if Kubernetes identified
+    /// the faulty pod. The failure then counts only against the node of that pod.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = MAX_AVOIDED_NODES), extend("x-kubernetes-list-type" = "atomic"))]
     pub nodes: Vec<String>,
-    /// Node of the pod that was rejected or that alone did not start. Beside nodes, it is the node
-    /// of a worker that exited first.
+    /// Node of the pod that the kubelet rejected, or of the only pod that did not start. If nodes
+    /// is also set, the node of the worker that exited first.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub node: String,
-    /// Name of the pod in which the failure showed.
+    /// Name of the pod in which the failure was observed.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub pod: String,
     /// Reason for the failure, such as Error, UnexpectedAdmissionError or StartupDeadlineExceeded.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub reason: String,
-    /// The group had not become ready. Such a failure stops counting against a node once a group
-    /// becomes available there.
+    /// Whether the group failed before it became ready. If so, the failure stops counting against a
+    /// node once a group becomes available on that node.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub failed_start: bool,
-    /// Revision of the group, as long as it has never had an available group. The failure then
-    /// steers only the pods of that revision.
+    /// Revision of the group, set only while that revision has never been available. Only pods of
+    /// that revision then avoid the nodes.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub revision: String,
     /// A device of the group that its kubelet reported as Unhealthy, and the node that has it.
@@ -140,51 +142,53 @@ pub const MAX_RECLAIMED_GROUPS: usize = 100;
 /// The maximum length of `status.reclaims.avoidedDomains`.
 pub const MAX_AVOIDED_DOMAINS: usize = 32;
 
-/// The groups that gave up their nodes because of schedulingDeadlineSeconds.
+/// The groups whose capacity (nodes and quota) is reclaimed under schedulingDeadlineSeconds.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ReclaimStatus {
-    /// Groups that yield in the current round. Their replacements are not scheduled until no
-    /// further group in the namespace can yield, which ends the round.
+    /// Groups that are deleted in the current round, a series of reclaims in the namespace. Their
+    /// replacements are not scheduled until the round ends, which is when no further group can be
+    /// reclaimed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = MAX_RECLAIMED_GROUPS), extend("x-kubernetes-list-type" = "atomic"))]
     pub groups: Vec<ReclaimedGroup>,
-    /// Number of consecutive rounds during which no group was completed. Each doubles the time from
-    /// roundEndTime to the next yield.
+    /// Number of consecutive rounds of reclaims after which no group was fully scheduled. Each
+    /// doubles the delay from roundEndTime to the next reclaim.
     #[serde(skip_serializing_if = "is_zero")]
     pub unsuccessful_rounds: i32,
-    /// Time at which the last round ended.
+    /// Time at which the last round of reclaims ended.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub round_end_time: Option<Time>,
-    /// Topology domains that were too small for a group that must run in one. Its replacement
-    /// prefers the others.
+    /// Topology domains that were too small for a group that must fit in one domain. The
+    /// replacement group prefers other domains.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = MAX_AVOIDED_DOMAINS), extend("x-kubernetes-list-type" = "atomic"))]
     pub avoided_domains: Vec<String>,
 }
 
-/// A group that gives up its nodes and its quota.
+/// A group that is deleted to reclaim its nodes and quota.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ReclaimedGroup {
     /// Index of the group, or its key with groupIdentity Hash.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub group: String,
-    /// Its revision. While a ResourceQuota is exceeded, new leaders of that revision are denied
-    /// until the round ends.
+    /// Revision of the group. While a ResourceQuota is exceeded, new leader pods of this revision
+    /// are denied until the round of reclaims ends.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub revision: String,
-    /// UID of its leader pod.
+    /// UID of the group's leader pod.
     #[serde(rename = "leaderUID", skip_serializing_if = "String::is_empty")]
     pub leader_uid: String,
-    /// Leader pod of a group that can use the room, or its set if a ResourceQuota rejects that pod.
-    /// Absent for a spare, and for a group that leaves a topology domain that is too small.
+    /// Leader pod of the group that needs the reclaimed capacity, or its set if a ResourceQuota
+    /// rejects that pod. Absent if the reclaimed group is a surge group, or leaves a topology
+    /// domain that is too small.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub competitor: Option<String>,
-    /// Time of the decision.
+    /// Time of the decision to reclaim the group.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time: Option<Time>,
-    /// Time at which its pods had left their nodes.
+    /// Time at which all pods of the group had left their nodes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub vacated_time: Option<Time>,
 }

@@ -195,9 +195,10 @@ fn replace_placeholder(placeholder: &Map<String, Value>, replacement: &Value) ->
 
 /// Corrects the keywords of one schema node.
 fn normalize_keywords(schema: &mut Map<String, Value>) {
-    // The API server does not default an explicit null in a nullable field.
+    // Remove `nullable`, because the API server does not default an explicit null in such a field.
     schema.remove("nullable");
-    // The derived default would hide a missing leaderWorkerTemplate, which is required.
+    // Remove the derived default of `leaderWorkerTemplate`, so that the API server rejects a spec
+    // without this required field.
     if schema.get("default") == Some(&json!(LeaderWorkerTemplate::default())) {
         schema.remove("default");
     }
@@ -207,11 +208,12 @@ fn normalize_keywords(schema: &mut Map<String, Value>) {
             json!([{"type": "integer"}, {"type": "string"}]),
         );
     }
-    // The API server does not enforce the format, and clients cannot decode a larger value.
+    // Add a maximum, because the API server does not enforce the `int32` format and clients cannot
+    // decode a larger value.
     if schema.get("format").is_some_and(|format| format == "int32") {
         schema.entry("maximum").or_insert(i32::MAX.into());
     }
-    // The CRD type of k8s-openapi stores bounds as floats.
+    // Convert the bounds to integers, because the CRD type of k8s-openapi stores them as floats.
     for bound in ["minimum", "maximum"] {
         if let Some(whole) = schema
             .get(bound)

@@ -21,9 +21,9 @@ use crate::packed::Packed;
 use crate::progress::RolloutProgress;
 use crate::schema::{conditions, empty_as_absent, is_zero, remove_description, rules};
 
-/// The most roles of a DisaggregatedSet.
+/// The maximum number of roles in a DisaggregatedSet.
 pub const MAX_ROLES: usize = 10;
-/// The most sub-roles of a role.
+/// The maximum number of sub-roles in a role.
 pub const MAX_SUB_ROLES: usize = 32;
 
 /// Desired state of the DisaggregatedSet.
@@ -120,8 +120,9 @@ pub struct DisaggregatedSetSpec {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[validate(range(min = 0))]
     pub min_ready_seconds: Option<i32>,
-    /// Seconds without progress after which a rollout is reported by the Stalled condition
-    /// (alpha extension). It is not rolled back. A role's spec can override it. Unlimited if unset.
+    /// Seconds without progress after which the Stalled condition reports a rollout (alpha
+    /// extension). The rollout is not rolled back. A role's spec can override this field. Unlimited
+    /// if unset.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub progress_deadline_seconds: Option<i32>,
@@ -347,10 +348,10 @@ pub struct Scaling {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[schemars(transform = remove_description)]
 pub enum ScalingMode {
-    /// From the DisaggregatedSet.
+    /// The replica count comes from the DisaggregatedSet.
     #[default]
     Static,
-    /// From a DisaggregatedSetRoleScaler.
+    /// The replica count comes from a DisaggregatedSetRoleScaler.
     External,
 }
 
@@ -375,7 +376,7 @@ pub struct EmbeddedMetadata {
     pub namespace: Option<String>,
 }
 
-/// The default of `subRoleScaleDelaySeconds`, also without a `scalingPolicy`.
+/// The default of `subRoleScaleDelaySeconds`, which applies even without a `scalingPolicy`.
 pub const DEFAULT_SUB_ROLE_SCALE_DELAY_SECONDS: i32 = 2;
 
 /// The timing of changes to replica counts.
@@ -400,10 +401,10 @@ pub struct ScalingPolicy {
     #[schemars(extend("default" = "Deferred"))]
     pub scale_up_during_rollout: Option<ScaleUpPolicy>,
     /// Seconds for which replica changes of a role's sub-roles are collected and then applied
-    /// together, so that groups move between them without a restart (alpha, newer than upstream
-    /// v1.0.0). Applies to roles with several sub-roles of which at least one is External, but not
-    /// during a rollout or when a sub-role is scaled up from 0. Defaults to 2; 0 disables the
-    /// delay.
+    /// together, so that groups switch sub-roles without a restart (alpha, newer than upstream
+    /// v1.0.0). Applies to roles with several sub-roles, at least one of them External. Does not
+    /// apply during a rollout, or when a sub-role is scaled up from 0. Defaults to 2; 0 disables
+    /// the delay.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 60), extend("default" = 2))]
     pub sub_role_scale_delay_seconds: Option<i32>,
@@ -413,10 +414,10 @@ pub struct ScalingPolicy {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[schemars(transform = remove_description)]
 pub enum ScaleUpPolicy {
-    /// As new groups become ready.
+    /// Adds groups as the new groups of the rollout become ready.
     #[default]
     Deferred,
-    /// At once.
+    /// Adds all groups at once.
     Immediate,
 }
 
@@ -424,10 +425,10 @@ pub enum ScaleUpPolicy {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[schemars(transform = remove_description)]
 pub enum ScaleDownPolicy {
-    /// After the rollout.
+    /// Removes the excess groups after the rollout.
     #[default]
     Deferred,
-    /// During the rollout.
+    /// Removes the excess groups during the rollout.
     Immediate,
 }
 
@@ -471,8 +472,8 @@ pub struct DisaggregatedSetStatus {
     /// Most recent generation observed by the controller.
     #[serde(skip_serializing_if = "is_zero")]
     pub observed_generation: i64,
-    /// Most urgent fact about the set as one word, such as Available, RollingOut or NotServing. It
-    /// is for display, so automation should read the conditions (alpha extension).
+    /// One-word summary of the set's state, such as Available, RollingOut or NotServing (alpha
+    /// extension). It is for display, so automation should read the conditions.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub state: String,
     /// One entry for each role, in spec order.
@@ -495,7 +496,7 @@ pub struct DisaggregatedSetStatus {
     /// (alpha extension).
     #[serde(skip_serializing_if = "String::is_empty")]
     pub role_summary: String,
-    /// Indexes of the slices (copies of all roles) that wait for others before their update begins
+    /// Indexes of the slices (copies of all roles) whose update waits for other slices to finish
     /// (alpha extension).
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
@@ -503,7 +504,8 @@ pub struct DisaggregatedSetStatus {
     /// Progress of the latest rollout, if progressDeadlineSeconds is set (alpha extension).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rollout_progress: Option<RolloutProgress>,
-    /// Present while the dry run of the template in the spec fails (alpha extension).
+    /// Present while a server-side dry run of the pod templates in the spec fails (alpha
+    /// extension).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dry_run_failure: Option<DryRunFailure>,
     /// Nodes that the new pods of all roles avoid because of capacityPolicy.avoidNodes
@@ -511,13 +513,13 @@ pub struct DisaggregatedSetStatus {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = MAX_AVOIDED_NODES), extend("x-kubernetes-list-type" = "atomic"))]
     pub avoided_nodes: Vec<String>,
-    /// Failures that count against nodes, by the UID of the rejected pod or of the failed group's
-    /// leader (alpha extension).
+    /// Failures that count toward avoiding nodes, keyed by the UID of the rejected pod or of the
+    /// failed group's leader (alpha extension).
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub node_failures: BTreeMap<String, NodeFailure>,
     /// Conditions of type Available, Progressing, SubRolesAssigned, MinimumReplicasAvailable (newer
     /// than upstream v1.0.0), Reconciling, Stalled, Paused, ReplicaFailure, DisruptionProtected,
-    /// Moving, NodeLost, PodsFailing, PodsStuck, RecreationDelayed and UnsupportedFields.
+    /// SurgeEviction, NodeLost, PodsFailing, PodsStuck, RecreationDelayed and UnsupportedFields.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "conditions")]
     pub conditions: Vec<Condition>,
@@ -572,9 +574,9 @@ pub struct ReplicaStatus {
     /// Number of groups that use the templates in the spec, ready or not.
     #[serde(skip_serializing_if = "is_zero")]
     pub updated_replicas: i32,
-    /// Number of groups that have been ready for minReadySeconds, and whose slice and revision have
-    /// a ready group of every role and sub-role that is not scaled to 0 (newer than upstream
-    /// v1.0.0).
+    /// Number of groups that have been ready for minReadySeconds (newer than upstream v1.0.0). A
+    /// group counts only if, in its slice and revision, every role and sub-role with replicas has a
+    /// ready group.
     #[serde(skip_serializing_if = "is_zero")]
     pub available_replicas: i32,
     /// Available groups that the MinimumReplicasAvailable condition requires: the desired groups

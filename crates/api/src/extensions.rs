@@ -21,8 +21,8 @@ pub const EXTENSIONS: &[&str] = &[
     "revisionHistoryLimit",
 ];
 
-/// The field of a LeaderWorkerSet's or role's spec that upstream added after v1.0.0. Unlike the
-/// [`EXTENSIONS`], it shapes the pods.
+/// The name of `spec.placementPolicy` of a LeaderWorkerSet or role, which upstream added after
+/// v1.0.0. Unlike the [`EXTENSIONS`], this field changes the pods.
 pub const PLACEMENT_POLICY: &str = "placementPolicy";
 
 /// A field of one set that upstream v1.0.0 lacks. It is displayed as its path.
@@ -53,13 +53,14 @@ pub fn added_fields(spec: &Value) -> BTreeSet<AddedField<'_>> {
                 fields.insert(AddedField { role, name });
             }
         }
-        // v1.0.0 does have the `placementPolicy` of a DisaggregatedSet itself.
+        // Skip a spec with `roles`, because v1.0.0 has the `placementPolicy` of a DisaggregatedSet.
         if is_set(PLACEMENT_POLICY) && !is_set("roles") {
             let name = PLACEMENT_POLICY;
             fields.insert(AddedField { role, name });
         }
     }
-    // The API server adds these to every `scalingPolicy`, so only another value can get lost.
+    // The API server defaults these fields in every `scalingPolicy`, so report them only if they
+    // differ from the default. A client that drops a default value loses nothing.
     for (name, default) in [
         (
             "scalingPolicy.scaleUpDuringRollout",

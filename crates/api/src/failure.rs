@@ -15,34 +15,33 @@ pub const MAX_RECENT_FAILURES: usize = 10;
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct FailurePolicy {
-    /// Termination grace period for the pods of a group that fails because a container restarted, a
-    /// deadline passed or a node was lost, if shorter than their own (alpha extension). Pods on a
-    /// lost node keep their own period, as do all pods in rollouts, scale-downs, deletions and
-    /// evictions. Defaults to 2. 0 disables it.
+    /// Termination grace period in seconds for the pods of a group that fails because a container
+    /// restarted, a deadline passed or a node was lost (alpha extension). It applies only if it is
+    /// shorter than the pod's own period. It does not apply to pods on a lost node, or in rollouts,
+    /// scale-downs, deletions and evictions. Defaults to 2. 0 disables it.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub crash_grace_period_seconds: Option<i32>,
     /// Seconds that a group may take to become ready, counted from when all its pods are bound to
-    /// nodes (alpha extension). The group is then recreated, in sequence with others that are late
-    /// too. Unlimited if unset.
+    /// nodes (alpha extension). The group is then recreated. Several overdue groups are recreated
+    /// in sequence. Unlimited if unset.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub startup_deadline_seconds: Option<i32>,
     /// Seconds that a pod may be unready after its group was ready once (alpha extension). The
-    /// group is then recreated, in sequence with others that are unready too. Defaults to 120. 0
-    /// disables it.
+    /// group is then recreated. Several unready groups are recreated in sequence. Defaults to 120.
+    /// 0 disables it.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub unready_deadline_seconds: Option<i32>,
-    /// Response when a node that runs a pod of the group is lost (alpha extension): its Ready
-    /// condition is not True. By default, the group is recreated after 30 seconds, if it can be
-    /// replaced without that node.
+    /// Response when a node that runs a pod of the group is lost, meaning that its Ready condition
+    /// is not True (alpha extension). By default, the group is recreated after 30 seconds, if it
+    /// can be replaced without that node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node_lost: Option<NodeLostPolicy>,
     /// Actions for container restarts and pod deletions (alpha extension). Each failure gets the
-    /// action of the first matching rule, or else RecreateGroup. If several are observed together,
-    /// the first of these actions applies: FailGroup, RecreateGroup,
-    /// RecreateGroupAndIgnoreMaxRestarts, Ignore.
+    /// action of the first matching rule, or else RecreateGroup. For simultaneous failures, the
+    /// order of precedence is FailGroup, RecreateGroup, RecreateGroupAndIgnoreMaxRestarts, Ignore.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 20), extend("x-kubernetes-list-type" = "atomic"))]
     pub rules: Vec<FailureRule>,
@@ -52,7 +51,7 @@ impl FailurePolicy {
     /// The default of `unreadyDeadlineSeconds`.
     pub const DEFAULT_UNREADY_DEADLINE_SECONDS: i32 = 120;
 
-    /// Returns whether unreadiness can fail a group.
+    /// Returns whether a startup deadline or an unready deadline is enabled.
     pub fn has_deadline(&self) -> bool {
         self.startup_deadline_seconds.is_some() || self.unready_deadline_seconds().is_some()
     }
@@ -84,14 +83,15 @@ pub(crate) fn enabled(seconds: i32) -> Option<i32> {
 pub struct NodeLostPolicy {
     /// Seconds that a node may be not Ready or deleted before the groups with a pod on it are
     /// recreated (alpha extension). This does not count toward maxGroupRestarts. Defaults to 30, or
-    /// to 0 with restartPolicy None. 0 disables it. If unset, a group that has not failed stays
-    /// while it cannot be replaced, as an Ordinal one cannot without forceDeleteAfterSeconds.
+    /// to 0 with restartPolicy None. 0 disables it. If unset, a group that has not otherwise failed
+    /// is recreated only if it can be replaced. For an Ordinal group, that requires
+    /// forceDeleteAfterSeconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub after_seconds: Option<i32>,
-    /// Seconds after the end of its grace period at which a terminating pod is force-deleted if its
-    /// node is unreachable (alpha extension): Ready is Unknown. The pod's containers may still be
-    /// running. Disabled if unset.
+    /// Seconds after the end of its grace period at which a terminating pod is force-deleted, if
+    /// the Ready condition of its node is Unknown (alpha extension). The pod's containers may still
+    /// be running. Disabled if unset.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub force_delete_after_seconds: Option<i32>,
@@ -194,11 +194,11 @@ pub struct PodConditionPattern {
     pub status: Option<String>,
 }
 
-/// A revision whose groups have had nodes, and do not start.
+/// A revision whose groups were scheduled but do not start.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct FailingRevision {
-    /// The revision, as in the label template-revision-hash.
+    /// Hash of the revision, as in the template-revision-hash label.
     pub revision: String,
     /// The kind of fault, such as ImagePullError or CrashLoop.
     pub reason: String,
@@ -209,7 +209,7 @@ pub struct FailingRevision {
     pub time: Option<Time>,
 }
 
-/// A failure that caused a group to be recreated or exhausted.
+/// A failure that caused a group to be recreated, or stopped until it is recovered.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RecentFailure {
@@ -225,7 +225,7 @@ pub struct RecentFailure {
     /// Name of the container, if one terminated.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub container: Option<String>,
-    /// Node of the pod. Absent if the leader stands in for an unknown pod of its group.
+    /// Node of the pod. Absent if the failed pod is unknown, in which case pod names the leader.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
     /// CamelCase cause, such as OOMKilled, Deleted or StartupDeadlineExceeded.
@@ -239,7 +239,8 @@ pub struct RecentFailure {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 1024))]
     pub message: Option<String>,
-    /// Whether the group had never been ready. Known only under a policy that records readiness.
+    /// Whether the group had never been ready. Set only if failurePolicy, capacityPolicy or
+    /// disruptionPolicy tracks readiness.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub failed_start: bool,
     /// Time of the failure.

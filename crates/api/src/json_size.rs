@@ -3,11 +3,11 @@
 //! A limit on the text is not enough: the 8 bytes of `{"a":1},` take about 700 as a
 //! [`serde_json::Value`].
 
-/// One B-tree node, which every non-empty object allocates.
+/// The bytes of one B-tree node, which every non-empty JSON object allocates.
 const OBJECT_BYTES: usize = 640;
-/// The first allocation of an array.
+/// The bytes of the first allocation of an array.
 const ARRAY_BYTES: usize = 128;
-/// Each further element or field, including spare capacity.
+/// The bytes of each further element or field, including unused allocated space.
 const ELEMENT_BYTES: usize = 128;
 /// Copies of each input byte: in the parsed value, the patch and the response.
 const COPIES: usize = 3;
@@ -17,7 +17,7 @@ const OBJECT_DEPTH: usize = 3;
 /// The estimated memory of a parsed JSON document, in bytes.
 #[derive(Debug, Default)]
 pub struct JsonSize {
-    /// The whole document.
+    /// The estimate for the whole document.
     pub total: usize,
     /// In an AdmissionReview, the largest field of the request: normally the new or old object.
     pub largest_object: usize,
@@ -27,22 +27,23 @@ impl JsonSize {
     /// Returns whether the estimate for well-formed `json` is above `max_bytes`. Short texts are
     /// not scanned.
     pub fn exceeds(json: &[u8], max_bytes: usize) -> bool {
-        // Each object that is not empty takes at least the five bytes of `{"":}`.
+        // The densest input is nested objects, each of which needs at least the five bytes `{"":}`.
         let most_per_byte = OBJECT_BYTES / 5 + COPIES;
         json.len() > max_bytes / most_per_byte && Self::estimate(json).total > max_bytes
     }
 
-    /// Estimates the field `name` of an object, whose value is the text `json`.
+    /// Estimates the bytes of the object field `name`, whose value is the JSON text `json`.
     pub fn of_field(name: &str, json: &str) -> usize {
         Self::of_string_field(name, "") + Self::estimate(json.as_bytes()).total
     }
 
-    /// Estimates the field `name` of an object, whose value is a string.
+    /// Estimates the bytes of the object field `name`, whose value is a string.
     pub fn of_string_field(name: &str, value: &str) -> usize {
         ELEMENT_BYTES + COPIES * (name.len() + value.len())
     }
 
-    /// Scans `json`, which need not be valid, in linear time and constant memory.
+    /// Estimates the parsed size of `json`, which need not be valid, in linear time and constant
+    /// memory.
     pub fn estimate(json: &[u8]) -> Self {
         let mut size = Self::default();
         let (mut depth, mut object_start) = (0_usize, 0);

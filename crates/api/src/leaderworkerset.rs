@@ -186,8 +186,8 @@ pub struct LeaderWorkerSetSpec {
     /// running groups without a rollout. An empty object enables the defaults of its fields.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failure_policy: Option<FailurePolicy>,
-    /// Limits how many groups evictions, such as those of a node drain, can disrupt at once
-    /// (alpha extension). The controller creates a PodDisruptionBudget for it. In a
+    /// Limits the number of groups that evictions, such as those of a node drain, can disrupt at
+    /// once (alpha extension). The controller creates a PodDisruptionBudget for it. In a
     /// DisaggregatedSet, it counts the role's groups in all slices. An empty object allows one
     /// group at a time.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -201,10 +201,10 @@ pub struct LeaderWorkerSetSpec {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[validate(range(min = 0))]
     pub min_ready_seconds: Option<i32>,
-    /// Seconds without progress after which a rollout is reported by the Stalled condition
-    /// (alpha extension). It is not rolled back, but replaces no further group until its new groups
-    /// are available. With maxUnavailable 0, a failing revision gives way to the old one before the
-    /// deadline. Unlimited if unset.
+    /// Seconds without progress after which the Stalled condition reports a rollout (alpha
+    /// extension). The rollout is not rolled back, but replaces no further group until its new
+    /// groups are available. With maxUnavailable 0, the old revision can reclaim the capacity of a
+    /// failing revision before the deadline. Unlimited if unset.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub progress_deadline_seconds: Option<i32>,
@@ -300,9 +300,9 @@ impl LeaderWorkerSetSpec {
         self.placement_policy.as_ref()?.subgroup_topology()
     }
 
-    /// Replaces `placement_policy` with the canonical form of the effective placement. If the field
-    /// does not place groups or subgroups exclusively, the corresponding `exclusive-topology`
-    /// annotation of the LeaderWorkerSet applies.
+    /// Sets `placement_policy` to the effective placement, in canonical form. If the field requests
+    /// no exclusive placement for groups or subgroups, the corresponding `exclusive-topology`
+    /// annotation applies.
     pub fn with_effective_placement(
         mut self,
         annotations: Option<&BTreeMap<String, String>>,
@@ -351,9 +351,9 @@ pub struct LeaderWorkerTemplate {
     )]
     #[schemars(extend("default" = "RecreateGroupOnPodRestart"))]
     pub restart_policy: Option<RestartPolicy>,
-    /// Number of times a group can be recreated after failures (alpha). The next failure stops it:
-    /// its pods terminate and are not replaced until `kubectl lws recover` or a rollout. Unlimited
-    /// if unset.
+    /// Number of times a group can be recreated after failures (alpha). The next failure stops the
+    /// group: its pods terminate and are not replaced until `kubectl lws recover` or a rollout.
+    /// Unlimited if unset.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub max_group_restarts: Option<i32>,
@@ -419,7 +419,8 @@ impl LeaderWorkerTemplate {
 impl FailurePolicy {
     /// Returns `nodeLost.afterSeconds` for the groups of `template`, or `None` if it is disabled.
     ///
-    /// The default is 30, except for groups that are meant to outlive the loss of a pod.
+    /// The default is 30. With `restartPolicy: None` it is disabled, because those groups are meant
+    /// to survive the loss of a pod.
     pub fn node_lost_after_seconds(&self, template: &LeaderWorkerTemplate) -> Option<i32> {
         match self.node_lost.as_ref().and_then(|lost| lost.after_seconds) {
             Some(seconds) => enabled(seconds),
@@ -538,10 +539,10 @@ pub enum GroupReplacementPolicy {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[schemars(transform = remove_description)]
 pub enum PodTerminationPolicy {
-    /// Workers after the leader is gone.
+    /// The workers terminate after the leader is gone.
     #[default]
     Sequential,
-    /// Leader and workers together.
+    /// The leader and the workers terminate together.
     Parallel,
 }
 
@@ -594,19 +595,19 @@ impl RestartBackoff {
 pub struct DisruptionPolicy {
     /// Maximum unavailable groups after an eviction (alpha extension): a number, or a percentage of
     /// replicas (rounded up). Cannot be combined with minAvailable. Defaults to 1 if neither is
-    /// set. 100% allows every eviction. A slice that can leave its topology domain only as a whole
-    /// counts as one.
+    /// set. 100% allows every eviction. If a DisaggregatedSet slice can only leave its topology
+    /// domain as a whole, its groups count as one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_unavailable: Option<IntOrString>,
     /// Minimum ready groups after an eviction (alpha extension): a number, or a percentage of
     /// replicas (rounded up). Cannot be combined with maxUnavailable.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub min_available: Option<IntOrString>,
-    /// Maximum seconds for which the eviction of a ready group is refused while a spare group
+    /// Maximum seconds for which the eviction of a ready group is refused while a surge group
     /// starts in its place (alpha extension). Set it above the time to provision nodes and load the
     /// model, and below the timeout of the drain. By default, a group is replaced only after its
-    /// eviction. An Ordinal group also gets a spare while a stuck pod or a lost node holds its
-    /// name.
+    /// eviction. An Ordinal group also gets a surge group while a stuck pod or a lost node blocks
+    /// its replacement.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[validate(range(min = 1))]
     pub wait_for_replacement_seconds: Option<i32>,
@@ -678,13 +679,13 @@ pub const MAX_UNREPLACED_GROUPS: usize = 256;
 #[serde(rename_all = "camelCase", default)]
 pub struct LeaderWorkerSetStatus {
     /// Conditions of type Available, Progressing, UpdateInProgress, Degraded, Reconciling, Stalled,
-    /// Paused, ReplicaFailure, QuotaExceeded, DisruptionProtected, Moving, NodeLost, PodsFailing,
-    /// PodsStuck, RecreationDelayed, WorkloadSchedulingCreated and UnsupportedFields.
+    /// Paused, ReplicaFailure, QuotaExceeded, DisruptionProtected, SurgeEviction, NodeLost,
+    /// PodsFailing, PodsStuck, RecreationDelayed, WorkloadSchedulingCreated and UnsupportedFields.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "conditions")]
     pub conditions: Vec<Condition>,
-    /// Most urgent fact about the set as one word, such as Available, RollingOut or NotServing. It
-    /// is for display, so automation should read the conditions (alpha extension).
+    /// One-word summary of the set's state, such as Available, RollingOut or NotServing (alpha
+    /// extension). It is for display, so automation should read the conditions.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub state: String,
     /// Number of groups whose pods are all ready, whether updated or not.
@@ -712,39 +713,40 @@ pub struct LeaderWorkerSetStatus {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = MAX_RECENT_FAILURES), extend("x-kubernetes-list-type" = "atomic"))]
     pub recent_failures: Vec<RecentFailure>,
-    /// Nodes that new pods avoid because of capacityPolicy.avoidNodes. For a role of a
-    /// DisaggregatedSet, they are in the status of that object (alpha extension).
+    /// Nodes that new pods avoid because of capacityPolicy.avoidNodes (alpha extension). For a role
+    /// of a DisaggregatedSet, see the status of the DisaggregatedSet instead.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = MAX_AVOIDED_NODES), extend("x-kubernetes-list-type" = "atomic"))]
     pub avoided_nodes: Vec<String>,
-    /// Failures that count against nodes, by the UID of the rejected pod or of the failed group's
-    /// leader (alpha extension).
+    /// Failures that count toward avoiding nodes, keyed by the UID of the rejected pod or of the
+    /// failed group's leader (alpha extension).
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub node_failures: BTreeMap<String, NodeFailure>,
-    /// Revisions that have or recently had an available group. Only their failures steer other
-    /// revisions away from nodes, and their groups come first when room is scarce
-    /// (alpha extension).
+    /// Revisions that have or recently had an available group (alpha extension). Their groups take
+    /// precedence when capacity is scarce. Only their failures make the pods of other revisions
+    /// avoid nodes.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = MAX_EVER_AVAILABLE_REVISIONS), extend("x-kubernetes-list-type" = "atomic"))]
     pub ever_available_revisions: Vec<String>,
-    /// Revisions whose groups have had nodes and do not start. A new revision that is failing gives
-    /// way to the old one (alpha extension).
+    /// Revisions whose groups were scheduled but do not start (alpha extension). The old revision
+    /// can reclaim the capacity of a failing new revision.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = MAX_EVER_AVAILABLE_REVISIONS), extend("x-kubernetes-list-type" = "atomic"))]
     pub failing_revisions: Vec<FailingRevision>,
-    /// Keys of the terminating groups that get no replacement, as after a scale-down, with
-    /// groupIdentity Hash. No new leader waits for them (alpha extension).
+    /// Keys of the terminating groups that get no replacement, for example after a scale-down, with
+    /// groupIdentity Hash (alpha extension). New leaders do not wait for these groups to be gone.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = MAX_UNREPLACED_GROUPS), extend("x-kubernetes-list-type" = "atomic"))]
     pub unreplaced_groups: Vec<String>,
     /// Progress of the latest rollout, if progressDeadlineSeconds is set (alpha extension).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rollout_progress: Option<RolloutProgress>,
-    /// Present while the dry run of the template in the spec fails (alpha extension).
+    /// Present while a server-side dry run of the pod templates in the spec fails (alpha
+    /// extension).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dry_run_failure: Option<DryRunFailure>,
-    /// Groups that gave up their nodes because of capacityPolicy.schedulingDeadlineSeconds
-    /// (alpha extension).
+    /// Groups that were deleted to reclaim their nodes and quota, under
+    /// capacityPolicy.schedulingDeadlineSeconds (alpha extension).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reclaims: Option<ReclaimStatus>,
 }

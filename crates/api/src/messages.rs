@@ -35,7 +35,8 @@ pub const SUBGROUP_POLICY_ADDED: &str = "subGroupPolicy cannot be added after cr
 pub const SUBGROUP_POLICY_REMOVED: &str = "subGroupPolicy cannot be removed after creation";
 /// An update changes an immutable field.
 pub const IMMUTABLE: &str = "field is immutable";
-/// Only some roles without external scaling or sub-roles ("unpartitioned") have 0 replicas.
+/// Some roles have 0 replicas and others do not. Roles with external scaling or sub-roles are
+/// exempt.
 pub const ROLES_ZERO_OR_NOT: &str = "replicas must be zero for all non-External unpartitioned roles or non-zero for all non-External unpartitioned roles";
 /// An External sub-role sets `replicas`.
 pub const EXTERNAL_WITHOUT_REPLICAS: &str =

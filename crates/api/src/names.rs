@@ -12,9 +12,11 @@ pub const FIELD_MANAGER: &str = "lws";
 pub const WATCH_FAILED: &str = "WatchFailed";
 /// Reason of the event that follows [`WATCH_FAILED`] once the watch works again.
 pub const WATCH_RECOVERED: &str = "WatchRecovered";
-/// Field manager of merge patches to StatefulSets. Under [`FIELD_MANAGER`], a patch would leave an
-/// `Update` entry in `managedFields` like that of a create. The controller converts such an entry
-/// to `Apply`, which would replace the entry of its last server-side apply.
+/// Field manager of merge patches to StatefulSets.
+///
+/// Under [`FIELD_MANAGER`], a patch would leave an `Update` entry in `managedFields`, as a create
+/// does. The controller converts that entry to `Apply`, which would overwrite the record of its
+/// last server-side apply.
 pub const PATCH_FIELD_MANAGER: &str = "lws-patch";
 /// Reporting controller of events about a LeaderWorkerSet.
 pub const REPORTING_CONTROLLER: &str = "leaderworkerset";
@@ -25,7 +27,7 @@ pub const DS_REPORTING_CONTROLLER: &str = "disaggregatedset";
 pub mod label {
     /// Name of the LeaderWorkerSet, on everything that belongs to it.
     pub const NAME: &str = "leaderworkerset.sigs.k8s.io/name";
-    /// `0` for a leader, the ordinal 1 … size−1 for a worker.
+    /// Index of a pod in its group: `0` for the leader, and 1 … size−1 for the workers.
     pub const WORKER_INDEX: &str = "leaderworkerset.sigs.k8s.io/worker-index";
     /// The decimal index of an Ordinal group, or the [`GROUP_KEY`] of a Hash group.
     pub const GROUP_INDEX: &str = "leaderworkerset.sigs.k8s.io/group-index";
@@ -33,10 +35,10 @@ pub mod label {
     pub const GROUP_KEY: &str = "leaderworkerset.sigs.k8s.io/group-key";
     /// Hash of the ControllerRevision that the object was created from.
     pub const REVISION: &str = "leaderworkerset.sigs.k8s.io/template-revision-hash";
-    /// A value of [`super::role`], on StatefulSets and Deployments but not on their pods.
+    /// `leader` or `worker`, on StatefulSets and Deployments but not on their pods.
     pub const ROLE: &str = "leaderworkerset.sigs.k8s.io/role";
-    /// `lws`, `replica` or `role`, on `scheduling.k8s.io` PodGroups: one covers the whole
-    /// LeaderWorkerSet, one group, or the leader or the workers of one group.
+    /// On a `scheduling.k8s.io` PodGroup: whether it covers the whole LeaderWorkerSet (`lws`), one
+    /// group (`replica`), or only the leader or the workers of one group (`role`).
     pub const SCHEDULING_LEVEL: &str = "leaderworkerset.sigs.k8s.io/scheduling-level";
     /// Index of the subgroup of a pod.
     pub const SUBGROUP_INDEX: &str = "leaderworkerset.sigs.k8s.io/subgroup-index";
@@ -59,7 +61,8 @@ pub mod annotation {
     /// Topology key. Each subgroup gets its own topology domain.
     pub const SUBGROUP_EXCLUSIVE_TOPOLOGY: &str =
         "leaderworkerset.sigs.k8s.io/subgroup-exclusive-topology";
-    /// `true` on a ControllerRevision whose data includes the exclusive placement, if there is any.
+    /// `true` on a ControllerRevision whose data records the exclusive placement. If such a
+    /// revision has no placement, the set had none.
     pub const PLACEMENT_RECORDED: &str = "leaderworkerset.sigs.k8s.io/placement-recorded";
     /// If present, `RecreateGroupOnPodRestart` behaves like `RecreateGroupAfterStart`.
     pub const RECREATE_AFTER_START: &str =
@@ -69,7 +72,8 @@ pub mod annotation {
     /// Last applied `spec.replicas`, on the leader workload. Used to detect scaling during a
     /// rollout.
     pub const REPLICAS: &str = "leaderworkerset.sigs.k8s.io/replicas";
-    /// Number of groups before the rollout, on the leader workload while old groups exist.
+    /// On the leader StatefulSet or Deployment, while old groups exist: the number of groups before
+    /// the rollout.
     pub const ROLLOUT_BASELINE: &str = "leaderworkerset.sigs.k8s.io/rollout-baseline-replicas";
     /// `true`, set by the user on a LeaderWorkerSet: its rollout replaces no further group. An
     /// extension.
@@ -80,11 +84,11 @@ pub mod annotation {
     /// `true` on the leader workload while its rollout is stopped because it missed the progress
     /// deadline. An extension.
     pub const ROLLOUT_STALLED: &str = "leaderworkerset.sigs.k8s.io/rollout-stalled";
-    /// On the leader Deployment while a stopped rollout is scaled up: the number of groups that the
-    /// ReplicaSets without a ready group may keep. An extension.
+    /// On the leader Deployment, while a paused or stalled rollout is scaled up: the number of
+    /// groups that ReplicaSets without a ready group may keep. An extension.
     pub const ROLLOUT_UNREADY_LIMIT: &str = "leaderworkerset.sigs.k8s.io/rollout-unready-limit";
-    /// On the leader workload: the number of groups that were added so that others can be evicted.
-    /// An extension.
+    /// On the leader StatefulSet or Deployment: the number of surge groups that were added to
+    /// replace groups before their eviction. An extension.
     pub const SURGE_EVICTION_REPLICAS: &str = "leaderworkerset.sigs.k8s.io/surge-eviction-replicas";
     /// On the leader workload: changes whenever the controller submits the pod template again
     /// without a new revision.
@@ -97,15 +101,15 @@ pub mod annotation {
     pub const SKIP_DRY_RUN: &str = "leaderworkerset.sigs.k8s.io/skip-template-dry-run";
     /// Time of the last `kubectl rollout restart`, on pod templates.
     pub const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
-    /// On a set: its resourceVersion before the last `kubectl lws rollout undo`. The update of that
-    /// version may set [`RESTARTED_AT`] back. An extension.
+    /// On a set: its resourceVersion before the last `kubectl lws rollout undo`. Only the update of
+    /// that version may restore an earlier [`RESTARTED_AT`] unconditionally. An extension.
     pub const UNDONE_VERSION: &str = "leaderworkerset.sigs.k8s.io/undone-version";
     /// Name of the leader pod, on workers.
     pub const LEADER_NAME: &str = "leaderworkerset.sigs.k8s.io/leader-name";
     /// `<hostname>.<subdomain>.<namespace>` of the leader, on workers.
     pub const LEADER_ADDRESS: &str = "leaderworkerset.sigs.k8s.io/leader-address";
-    /// `Hash`, on the pods of a LeaderWorkerSet with Hash identity. On a set, the identity that
-    /// stays although its [`OVERRIDES`] no longer choose it.
+    /// `Hash`, on the pods of a LeaderWorkerSet with Hash identity. On a set: the `groupIdentity`
+    /// that updates keep after it was removed from the [`OVERRIDES`] annotation or changed there.
     pub const GROUP_IDENTITY: &str = "leaderworkerset.sigs.k8s.io/group-identity";
     /// `UniquePerReplica`, on leaders with that policy (camel case in the key).
     pub const SUBDOMAIN_POLICY: &str = "leaderworkerset.sigs.k8s.io/subdomainPolicy";
@@ -116,12 +120,14 @@ pub mod annotation {
     /// `true` on workers whose leader requests TPUs.
     pub const LEADER_REQUESTS_TPUS: &str = "leaderworkerset.sigs.k8s.io/leader-requests-tpus";
     /// `Parallel` on leaders, so that the policy still applies after the LeaderWorkerSet is
-    /// deleted. On a set, the policy that stays although its [`OVERRIDES`] no longer choose it.
+    /// deleted. On a set: the `podTerminationPolicy` that updates keep after it was removed from
+    /// the [`OVERRIDES`] annotation or changed there.
     pub const POD_TERMINATION_POLICY: &str = "leaderworkerset.sigs.k8s.io/pod-termination-policy";
     /// JSON map from `<revision>/<group index>` to restart count, on the LeaderWorkerSet.
     pub const GROUP_RESTART_COUNTS: &str = "leaderworkerset.sigs.k8s.io/group-restart-counts";
     /// JSON map from each key of [`GROUP_RESTART_COUNTS`] to a digest of the UID of the last leader
-    /// that was counted, so that a retry does not count it twice. Newer than upstream v1.0.0.
+    /// whose restart was counted. It keeps a retry from counting a restart twice. Newer than
+    /// upstream v1.0.0.
     pub const GROUP_RESTART_CHARGED_LEADERS: &str =
         "leaderworkerset.sigs.k8s.io/group-restart-charged-leaders";
     /// Digest of the UIDs of a group's workers, on its leader. Newer than upstream v1.0.0.
@@ -138,8 +144,8 @@ pub mod annotation {
     pub const GROUP_RECREATE_PENDING: &str = "leaderworkerset.sigs.k8s.io/group-recreate-pending";
     /// Cause and action of a failure under a `failurePolicy`, on the leader. An extension.
     pub const GROUP_FAILURE: &str = "leaderworkerset.sigs.k8s.io/group-failure";
-    /// The leader's own UID, set on it when its group first becomes ready, if the `failurePolicy`
-    /// has deadlines, or under `avoidNodes` or a `disruptionPolicy`. An extension.
+    /// On a leader: its own UID, once its group has been ready. Written only with a deadline in
+    /// `failurePolicy`, with `avoidNodes` or with a `disruptionPolicy`. An extension.
     pub const GROUP_WAS_READY: &str = "leaderworkerset.sigs.k8s.io/group-was-ready";
     /// On a leader: since when its group is unready, and whether its recreation is delayed. An
     /// extension.
@@ -156,11 +162,12 @@ pub mod annotation {
     /// ComputeDomain, in place of those that request GPUs.
     pub const COMPUTE_DOMAIN_CONTAINERS: &str =
         "leaderworkerset.sigs.k8s.io/compute-domain-containers";
-    /// On the leader template: the start of the names of the groups' ComputeDomains.
+    /// On the leader template: the name prefix of the groups' ComputeDomains.
     pub const COMPUTE_DOMAIN_PREFIX: &str = "leaderworkerset.sigs.k8s.io/compute-domain-prefix";
     /// Name of the group's own ComputeDomain, on its pods and the template of its workers.
     pub const COMPUTE_DOMAIN_NAME: &str = "leaderworkerset.sigs.k8s.io/compute-domain-name";
-    /// The unit of Kubernetes gang scheduling, as in [`super::label::SCHEDULING_LEVEL`].
+    /// On a pod: what its `scheduling.k8s.io` PodGroup covers, with the values of
+    /// [`super::label::SCHEDULING_LEVEL`].
     pub const WORKLOAD_AWARE_SCHEDULING: &str =
         "leaderworkerset.sigs.k8s.io/workload-aware-scheduling";
     /// Name of the `scheduling.k8s.io` Workload for gang scheduling.
@@ -240,15 +247,17 @@ pub mod ds_label {
 
 /// Annotations of a DisaggregatedSet and its child LeaderWorkerSets.
 pub mod ds_annotation {
-    /// On a child: the desired replicas of its role while its revision was the current one.
+    /// On a child LeaderWorkerSet: the desired replicas of its role at the last time that its
+    /// revision was the current one.
     pub const INITIAL_REPLICAS: &str = "disaggregatedset.x-k8s.io/initial-replicas";
     /// JSON map on a DisaggregatedSet from `role` or `role/subRole` to its last `maxUnavailable`.
     pub const MAX_UNAVAILABLE: &str = "disaggregatedset.x-k8s.io/max-unavailable";
     /// `true`, set by the user on a DisaggregatedSet: no further group is replaced. An extension.
     pub const PAUSED: &str = "disaggregatedset.x-k8s.io/paused";
-    /// On a child: the hash of the role templates that its revision represents.
+    /// On a child LeaderWorkerSet: the hash of the role templates of its revision.
     pub const CONTENT_HASH: &str = "disaggregatedset.x-k8s.io/content-hash";
-    /// On a child that was copied from another slice: the creation time of the first original.
+    /// On a child LeaderWorkerSet that a stopped rollout copied from another slice: the creation
+    /// time of the original, which orders the revisions.
     pub const ORIGINAL_CREATED: &str = "disaggregatedset.x-k8s.io/original-created";
     /// Version of the algorithm that computes a DisaggregatedSet's revision hashes.
     pub const REVISION_HASH_VERSION: &str = "disaggregatedset.x-k8s.io/revision-hash-version";
@@ -258,15 +267,16 @@ pub mod ds_annotation {
     /// `true` on a DisaggregatedSet once an update has enabled [`AUTO_COMPUTE_DOMAIN`]. An
     /// extension.
     pub const COMPUTE_DOMAIN_REQUESTED: &str = "disaggregatedset.x-k8s.io/compute-domain-requested";
-    /// On a child: the groups currently allocated to each sub-role.
+    /// On a child LeaderWorkerSet: the number of groups currently allocated to each sub-role.
     pub const SUBROLE_REPLICAS: &str = "disaggregatedset.x-k8s.io/subrole-replicas";
-    /// On a child: the desired replicas of each sub-role while its revision was the current one.
+    /// On a child LeaderWorkerSet: the desired replicas of each sub-role at the last time that its
+    /// revision was the current one.
     pub const INITIAL_SUBROLE_REPLICAS: &str = "disaggregatedset.x-k8s.io/initial-subrole-replicas";
-    /// On a child: the target sub-role counts of a scale-down in progress.
+    /// On a child LeaderWorkerSet: the target sub-role counts of a scale-down in progress.
     pub const SUBROLE_PLAN: &str = "disaggregatedset.x-k8s.io/subrole-plan";
     /// On a Hash leader whose pod deletion cost was lowered for a sub-role scale-down: the cost to
-    /// restore. `none` means that it had none, and `gated` that it had the cost of a leader with
-    /// the [`super::REPLACEMENT_GATE`].
+    /// restore. `none` means that the leader had no cost. `gated` means that it had the cost of a
+    /// leader with the [`super::REPLACEMENT_GATE`].
     pub const ORIGINAL_DELETION_COST: &str = "disaggregatedset.x-k8s.io/original-deletion-cost";
     /// Older key of [`SUBROLE_PLAN`]: read, never written.
     pub const SUBROLE_SCALE_PLAN: &str = "disaggregatedset.x-k8s.io/subrole-scale-plan";
@@ -286,13 +296,14 @@ pub mod ds_env {
     pub const ALL: [&str; 4] = [NAME, ROLE, SLICE, REVISION];
 }
 
-/// Finalizer that keeps the pods of an exhausted group for inspection.
+/// Finalizer that keeps the pods of an exhausted group (one that is no longer recreated) for
+/// inspection.
 pub const EXHAUSTED_FINALIZER: &str = "leaderworkerset.sigs.k8s.io/group-restart-budget-cleanup";
 /// Scheduling gate that blocks a leader until the group it replaces is deleted.
 pub const REPLACEMENT_GATE: &str = "leaderworkerset.sigs.k8s.io/group-replacement";
 /// Readiness gate that keeps a pod unready until the rest of its group is ready.
 pub const GROUP_READY: &str = "leaderworkerset.sigs.k8s.io/group-ready";
-/// Finalizer that keeps a deleted ComputeDomain, and so its name, while pods run in it.
+/// Finalizer that keeps a deleted ComputeDomain, and so reserves its name, while pods still use it.
 pub const COMPUTE_DOMAIN_FINALIZER: &str = "leaderworkerset.sigs.k8s.io/compute-domain-protection";
 /// Name of the resource claim through which a pod joins a ComputeDomain.
 pub const COMPUTE_DOMAIN_CLAIM: &str = "lws-compute-domain-channel";

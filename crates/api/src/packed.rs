@@ -116,7 +116,7 @@ impl<T> fmt::Debug for Packed<T> {
 
 impl<T> PartialEq for Packed<T> {
     fn eq(&self, other: &Self) -> bool {
-        // The texts of equal values can differ only in the order of their keys.
+        // Equal values can differ only in key order, so decode only texts of the same length.
         self.text == other.text
             || self.text.len() == other.text.len() && self.get::<Value>("") == other.get("")
     }

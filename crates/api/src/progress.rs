@@ -21,8 +21,8 @@ pub struct RolloutProgress {
     /// counts as progress.
     #[serde(skip_serializing_if = "is_zero")]
     pub score: i64,
-    /// Whether the set was scaled since the last progress. Scaling changes the score, so only a
-    /// rise above ready or available then counts as progress.
+    /// Whether the set was scaled since the last progress. Scaling changes the score, so progress
+    /// is then measured by the fields ready and available.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub scaled: bool,
     /// Highest number of updated groups that were ready.

@@ -135,7 +135,7 @@ impl<'a> ContainerRef<'a> {
 #[serde(transparent)]
 pub struct ClaimTemplate {
     json: Packed,
-    /// Decoded once, because it is compared with every claim of the set.
+    /// The claim name, decoded once because it is compared with every claim of the set.
     #[serde(skip)]
     name: Box<str>,
 }

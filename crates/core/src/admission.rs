@@ -3,10 +3,10 @@
 //! There is one module for each thing that is admitted: a [`set`], a [`pod`], and an edit of a
 //! set's [`workload`]. Evictions are in [`disruption`](crate::policies::disruption).
 //!
-//! Except for those that enforce a `disruptionPolicy` or a `capacityPolicy`, a decision depends
-//! only on the request and on the [optional features](crate::model::Capabilities) of the
-//! installation. Objects arrive as untrusted JSON. Validation decodes them; mutation edits the
-//! JSON, so that fields of a newer API version are preserved.
+//! A decision depends only on the request and on the [optional
+//! features](crate::model::Capabilities) of the installation, unless it enforces a
+//! `disruptionPolicy` or a `capacityPolicy`. Objects arrive as untrusted JSON. Validation decodes
+//! them. Mutation edits the JSON, so that fields of a newer API version are preserved.
 
 #[cfg(test)]
 pub(crate) mod fixture;

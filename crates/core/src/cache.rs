@@ -1,9 +1,9 @@
-//! The watch cache: objects reduced to the fields that the controllers read, secondary indexes, and
-//! [`Tombstone`]s.
+//! The watch cache. It stores objects reduced to the fields that the controllers read, secondary
+//! indexes, and [`Tombstone`]s (the last state of recently deleted pods).
 //!
-//! Watches call the `apply_*` methods, such as [`Cache::apply_pods`], which return [`Triggers`].
-//! Controllers read the cache to take snapshots. A standby manager maintains it too, so that a
-//! worker deletion is not missed during a failover.
+//! Watches call the `apply_*` methods, such as [`Cache::apply_pods`], which return the keys to
+//! reconcile ([`Triggers`]). Controllers read the cache to take snapshots. A standby manager also
+//! maintains the cache, so that it does not miss a worker's deletion during a failover.
 //!
 //! Iteration is ordered by name, so plans do not depend on the order of watch events.
 
@@ -57,8 +57,9 @@ use crate::model::{
 };
 use crate::plan::outcome::{Expectation, Written};
 
-/// Objects, indexes and tombstones. A clone shares the objects. The `_by_lws` and `_by_ds` indexes
-/// use the label that names a LeaderWorkerSet or DisaggregatedSet, not the owner.
+/// The watched objects, their indexes, and recently deleted pods. Cloning the cache does not copy
+/// the objects. The `_by_lws` and `_by_ds` indexes use the label that names a LeaderWorkerSet or
+/// DisaggregatedSet, not the owner reference.
 #[derive(Clone, Debug, PartialEq, Default)]
 pub struct Cache {
     leader_worker_sets: Objects<Lws>,
@@ -88,11 +89,13 @@ pub struct Cache {
     scalers: Objects<RoleScaler>,
     scalers_by_ds: Index<ObjectKey>,
     pods: Pods,
-    /// By leader UID. An entry is removed together with its pod.
+    /// How often each group's worker StatefulSet was deleted, by leader UID. An entry is removed
+    /// with its leader pod.
     worker_sts_deletions: BTreeMap<Uid, WorkerStsDeletions>,
-    /// By the UID of the set that will store them.
+    /// The node failures that are not yet written to a status, by the UID of the set that will
+    /// store them.
     unstored_failures: BTreeMap<Uid, failed_starts::UnstoredFailures>,
-    /// By the UID of the LeaderWorkerSet.
+    /// The group failures to add to `status.recentFailures`, by the UID of the LeaderWorkerSet.
     observed_failures: BTreeMap<Uid, Vec<RecentFailure>>,
     gangs: Gangs,
     domains: compute_domains::ComputeDomains,
@@ -106,7 +109,7 @@ impl Cache {
         self.leader_worker_sets.get(key)
     }
 
-    /// Returns the LeaderWorkerSets in the namespace of `prefix` whose names start with its name.
+    /// Returns the LeaderWorkerSets in `prefix.namespace` whose names start with `prefix.name`.
     pub fn lws_with_prefix(&self, prefix: &ObjectKey) -> impl Iterator<Item = &Arc<Lws>> {
         with_prefix(&self.leader_worker_sets, prefix)
     }
@@ -118,8 +121,8 @@ impl Cache {
 
     /// Returns the worker StatefulSet that `leader` controls.
     ///
-    /// It is named after the leader's hostname. Earlier builds of kubernetes-sigs/lws named it
-    /// after the leader pod, and such a StatefulSet stays in use if it is the only one.
+    /// The StatefulSet is named after the leader's hostname. Earlier builds of kubernetes-sigs/lws
+    /// named it after the leader pod, so that name is tried second.
     pub fn worker_sts_of(&self, leader: &Pod) -> Option<&Arc<StatefulSet>> {
         [leader.hostname_or_name(), &*leader.key().name]
             .into_iter()
@@ -127,13 +130,13 @@ impl Cache {
             .find(|sts| sts.meta.is_controlled_by(&leader.meta.uid))
     }
 
-    /// Returns the view of a leader's group. Its StatefulSet has the status that the API server
-    /// reported, without the correction of [`Self::with_ready_workers`].
+    /// Returns a [`GroupView`] of `leader` and its worker StatefulSet. The StatefulSet has the
+    /// status that the API server reported, not the fresher count of [`Self::with_ready_workers`].
     pub fn group_view<'a>(&'a self, leader: &'a Pod) -> GroupView<'a> {
         GroupView::new(leader, self.worker_sts_of(leader).map(Arc::as_ref))
     }
 
-    /// Returns the leader of the group of `pod`, which may be that pod.
+    /// Returns the leader of the group that `pod` belongs to. For a leader, this is the pod itself.
     pub(crate) fn leader_of(&self, pod: &Pod) -> Option<&Arc<Pod>> {
         self.pod(&pods::group_of(pod))
     }
@@ -157,7 +160,8 @@ impl Cache {
         }
     }
 
-    /// Returns the metadata of the StatefulSet or Deployment that `groupIdentity` asks for.
+    /// Returns the metadata of the workload that runs the leaders: a StatefulSet for Ordinal
+    /// identity, or a Deployment for Hash.
     pub(crate) fn leader_workload(&self, lws: &Lws) -> Option<&Meta> {
         match lws.spec.group_identity() {
             GroupIdentity::Ordinal => self.stateful_set(lws.key()).map(|it| &it.meta),
@@ -165,8 +169,9 @@ impl Cache {
         }
     }
 
-    /// Returns whether the leader workload has yet to create a leader. The status of a StatefulSet
-    /// cannot tell, because it also counts the pods above its replicas.
+    /// Returns whether the leaders' StatefulSet or ReplicaSets have fewer pods than their
+    /// `replicas`. This counts the cached pods, because a StatefulSet's status also includes pods
+    /// that are being scaled down.
     pub(crate) fn lacks_leaders(&self, lws: &Lws) -> bool {
         let leaders = self.leaders_of(lws.key());
         let (existing, replicas) = match lws.spec.group_identity() {
@@ -207,13 +212,13 @@ impl Cache {
         self.services.get(key)
     }
 
-    /// Returns the Services in the namespace of `prefix` whose name starts with its name.
+    /// Returns the Services in `prefix.namespace` whose names start with `prefix.name`.
     pub fn services_with_prefix(&self, prefix: &ObjectKey) -> impl Iterator<Item = &Arc<Service>> {
         with_prefix(&self.services, prefix)
     }
 
-    /// Returns the Node with this name. [`Self::lost_nodes`] tells whether `None` means that it was
-    /// deleted.
+    /// Returns the Node with this name. To tell whether a missing Node was deleted, use
+    /// [`Self::lost_nodes`].
     pub fn node(&self, name: &str) -> Option<&Arc<Node>> {
         self.nodes.get(&ObjectKey::new("", name))
     }
@@ -250,7 +255,8 @@ impl Cache {
             .filter_map(|(ordinal, pod)| Some((ordinal?, pod)))
     }
 
-    /// Returns the leaders of a LeaderWorkerSet, excluding pods that only copy their labels.
+    /// Returns the leader pods of a LeaderWorkerSet. Unrelated pods that merely have the same
+    /// labels are excluded.
     pub fn leaders_of<'a>(
         &'a self,
         lws_key: &ObjectKey,
@@ -270,7 +276,8 @@ impl Cache {
         {
             return true;
         }
-        // An ownerless leader that no ReplicaSet selects would count toward `replicas` forever.
+        // With Hash identity, exclude an ownerless leader that no ReplicaSet selects. Nothing would
+        // delete it, so it would count toward `replicas` forever.
         self.replica_sets_of(lws.key()).next().is_none()
             || template_key(&pod.meta)
                 .is_some_and(|key| self.replica_sets_by_hash.get(&key).next().is_some())
@@ -301,7 +308,8 @@ impl Cache {
         self.revisions_by_lws.lookup(lws_key, &self.revisions)
     }
 
-    /// Returns the group whose leader pod has this key, if any of its pods or tombstones exist.
+    /// Returns the group whose leader pod has this key, if the cache has any existing or recently
+    /// deleted pod of that group.
     pub fn group(&self, leader: &ObjectKey) -> Option<&CachedGroup> {
         self.pods.groups.get(leader)
     }
@@ -337,7 +345,7 @@ impl Cache {
         self.disaggregated_sets.get(key)
     }
 
-    /// Returns the DisaggregatedSet with the name and UID of the controller of `lws`.
+    /// Returns the DisaggregatedSet that controls `lws`, matched by name and UID.
     pub(crate) fn controlling_ds(&self, lws: &Lws) -> Option<&Arc<Ds>> {
         let owner = lws.meta.controller_ref.as_ref()?;
         self.disaggregated_set(&lws.key().sibling(&owner.name))
@@ -352,9 +360,9 @@ impl Cache {
         self.children_by_ds.lookup(ds, &self.leader_worker_sets)
     }
 
-    /// Returns the [children](Self::children_of) of the DisaggregatedSet that `lws` is labeled
-    /// with, including `lws`, that have the same controller as `lws`. Orphans are siblings only of
-    /// each other.
+    /// Returns the LeaderWorkerSets that have the same DisaggregatedSet label and the same
+    /// controller as `lws`, including `lws`. If `lws` has no controller, returns those that have
+    /// none.
     pub(crate) fn siblings_of<'a>(
         &'a self,
         lws: &'a Lws,
@@ -406,7 +414,7 @@ impl Cache {
         change::in_namespace(&self.leader_worker_sets, namespace)
     }
 
-    /// Returns the keys of all controllers.
+    /// Returns the work queue key of every cached object, for every controller.
     pub fn all_keys(&self) -> Triggers {
         let sets = self
             .leader_worker_sets
@@ -422,11 +430,12 @@ impl Cache {
         }
     }
 
-    /// Returns whether the cache has observed a write.
+    /// Returns whether the cache already reflects a write that a reconcile has made.
     ///
-    /// A watch delivers events in resourceVersion order, so a newer version of any object of the
-    /// kind is sufficient. That covers objects that were deleted after the write. Versions that
-    /// cannot be compared count as observed, because waiting for them would never end.
+    /// A watch delivers events in resourceVersion order, so it is enough that any object of the
+    /// same kind has a newer version. This also covers an object that was deleted after the write.
+    /// Versions that cannot be compared count as observed, because the wait would otherwise never
+    /// end.
     pub fn has_observed(&self, written: &Written) -> bool {
         let cached = self.meta(&written.target);
         match &written.expectation {
@@ -448,23 +457,23 @@ impl Cache {
 
     /// Returns whether the cache can tell which leader pod a deleted worker belonged to.
     ///
-    /// If the worker's StatefulSet is unknown, it was either deleted or its watch is lagging. The
-    /// tombstone must wait until that watch has caught up with the pod, or a failure could be
+    /// If the worker's StatefulSet is not cached, it was either deleted or its watch is lagging.
+    /// This returns false until that watch has caught up with the pod, so that a failure is not
     /// missed.
     pub fn can_classify(&self, tombstone: &Tombstone) -> bool {
         let pod = &tombstone.pod.meta;
         if tombstone.sts_owner.is_some() {
             return true;
         }
-        // Without a StatefulSet, there is no watch to wait for.
+        // If no StatefulSet controlled the pod, there is no StatefulSet watch to wait for.
         if pod.controller_of_kind(Kind::StatefulSet).is_none() {
             return true;
         }
         let Some(newest) = self.latest_versions.get(&Kind::StatefulSet) else {
             return false;
         };
-        // The StatefulSet was created before its pod, so a watch that has got this far has reported
-        // it.
+        // The StatefulSet was created before its pod. So if the StatefulSet watch has reached the
+        // pod's resourceVersion, it has already reported that StatefulSet.
         resource_version::compare(newest, &pod.resource_version) != Some(Ordering::Less)
     }
 
@@ -510,7 +519,7 @@ fn meta_in<'a, T: Object + 'a>(objects: &'a Objects<T>, key: &ObjectKey) -> Opti
 }
 
 impl Cache {
-    /// Applies a change of LeaderWorkerSets.
+    /// Applies a LeaderWorkerSet watch event or list, and returns the keys to reconcile.
     pub fn apply_leader_worker_sets(&mut self, change: Change<Lws>) -> Triggers {
         self.record_latest_version(Kind::LeaderWorkerSet, &change);
         let mut triggers = Triggers::default();
@@ -529,7 +538,7 @@ impl Cache {
         triggers
     }
 
-    /// Applies a change of StatefulSets.
+    /// Applies a StatefulSet watch event or list, and returns the keys to reconcile.
     pub fn apply_stateful_sets(&mut self, change: Change<StatefulSet>) -> Triggers {
         self.record_latest_version(Kind::StatefulSet, &change);
         let mut triggers = Triggers::default();
@@ -552,7 +561,7 @@ impl Cache {
         triggers
     }
 
-    /// Applies a change of Deployments.
+    /// Applies a Deployment watch event or list, and returns the keys to reconcile.
     pub fn apply_deployments(&mut self, change: Change<Deployment>) -> Triggers {
         self.record_latest_version(Kind::Deployment, &change);
         let mut triggers = Triggers::default();
@@ -563,7 +572,7 @@ impl Cache {
         triggers
     }
 
-    /// Applies a change of ReplicaSets.
+    /// Applies a ReplicaSet watch event or list, and returns the keys to reconcile.
     pub fn apply_replica_sets(&mut self, change: Change<ReplicaSet>) -> Triggers {
         self.record_latest_version(Kind::ReplicaSet, &change);
         let mut triggers = Triggers::default();
@@ -577,7 +586,7 @@ impl Cache {
         triggers
     }
 
-    /// Applies a change of Services.
+    /// Applies a Service watch event or list, and returns the keys to reconcile.
     pub fn apply_services(&mut self, change: Change<Service>) -> Triggers {
         self.record_latest_version(Kind::Service, &change);
         let mut triggers = Triggers::default();
@@ -589,8 +598,8 @@ impl Cache {
         triggers
     }
 
-    /// Applies a change of ControllerRevisions. A LeaderWorkerSet is enqueued only for a revision
-    /// that has no controller.
+    /// Applies a ControllerRevision watch event or list, and returns the keys to reconcile. A
+    /// LeaderWorkerSet is enqueued only if the revision has no controller.
     pub fn apply_revisions(&mut self, change: Change<Revision>) -> Triggers {
         self.record_latest_version(Kind::ControllerRevision, &change);
         let mut triggers = Triggers::default();
@@ -606,7 +615,7 @@ impl Cache {
         triggers
     }
 
-    /// Applies a change of DisaggregatedSets.
+    /// Applies a DisaggregatedSet watch event or list, and returns the keys to reconcile.
     pub fn apply_disaggregated_sets(&mut self, change: Change<Ds>) -> Triggers {
         self.record_latest_version(Kind::DisaggregatedSet, &change);
         let mut triggers = Triggers::default();
@@ -619,7 +628,7 @@ impl Cache {
         triggers
     }
 
-    /// Applies a change of DisaggregatedSetRoleScalers.
+    /// Applies a DisaggregatedSetRoleScaler watch event or list, and returns the keys to reconcile.
     pub fn apply_scalers(&mut self, change: Change<RoleScaler>) -> Triggers {
         self.record_latest_version(Kind::RoleScaler, &change);
         let mut triggers = Triggers::default();
@@ -631,7 +640,8 @@ impl Cache {
         triggers
     }
 
-    /// Applies a change of Namespaces. Only terminating ones need to be watched.
+    /// Applies a Namespace watch event or list, and returns the groups in terminating namespaces.
+    /// Only terminating namespaces need to be watched.
     pub fn apply_namespaces(&mut self, change: Change<Meta>) -> Triggers {
         let mut triggers = Triggers::default();
         for delta in deltas(&self.namespaces, change) {
@@ -648,7 +658,7 @@ impl Cache {
         triggers
     }
 
-    /// Applies a change of pods.
+    /// Applies a pod watch event or list, and returns the keys to reconcile.
     pub fn apply_pods(&mut self, change: Change<Pod>) -> Triggers {
         self.record_latest_version(Kind::Pod, &change);
         let mut triggers = Triggers::default();
@@ -678,13 +688,14 @@ impl Cache {
         triggers
     }
 
-    /// Removes the tombstone of pod `uid` after a reconcile of `group` has handled it successfully.
+    /// Forgets the deleted pod `uid`, after a reconcile of `group` has handled its deletion.
     pub fn remove_tombstone(&mut self, group: &ObjectKey, uid: &Uid) {
         self.pods.remove_tombstone(group, uid);
     }
 
-    /// Removes tombstones older than [`TOMBSTONE_TTL`]. A standby replica calls this periodically.
-    /// The cache has no clock, so a tombstone's age starts at the first call that finds it.
+    /// Forgets the deleted pods whose tombstones are older than [`TOMBSTONE_TTL`]. A standby
+    /// replica calls this periodically. The cache has no clock, so a tombstone's age counts from
+    /// the first call that finds it.
     pub fn expire_tombstones(&mut self, now: Duration) {
         self.pods.expire_tombstones(now);
         self.expire_unstored_failures(now);
@@ -722,7 +733,8 @@ fn template_key(meta: &Meta) -> Option<(ObjectKey, Box<str>)> {
     Some((meta.lws_key()?, meta.label(label::POD_TEMPLATE_HASH).into()))
 }
 
-/// Returns the DisaggregatedSet of a ControllerRevision, unless it belongs to a LeaderWorkerSet.
+/// Returns the DisaggregatedSet that a ControllerRevision is labeled with, or `None` if the
+/// revision belongs to a LeaderWorkerSet.
 fn ds_of_revision(meta: &Meta) -> Option<ObjectKey> {
     if meta.lws_key().is_some() {
         return None;

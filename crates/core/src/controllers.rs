@@ -1,9 +1,10 @@
-//! The controllers.
+//! The controllers, and the helper modules that they share.
 //!
-//! In each, `observe` takes a snapshot of the cache and `plan` decides the writes. For the two
-//! kinds of set, `plan_status` then derives the status from their outcome.
+//! In each controller, `observe` takes a snapshot of the cache and `plan` decides the writes. For a
+//! LeaderWorkerSet or DisaggregatedSet, `plan_status` then derives the status from the outcome of
+//! those writes.
 //!
-//! No controller imports from another. What several of them need is in the other modules here.
+//! No controller imports from another. Code that several controllers need is in a helper module.
 
 pub mod awaited_domain;
 pub mod capacity;

@@ -1,12 +1,14 @@
-//! Predicts what a drain, a rollout, a crash or a lost node would cost a set whose groups serve.
+//! Predicts how a node drain, a rollout, a pod crash or a lost node would affect a serving set.
 //!
-//! `set` reduces both kinds of set to a list of units. `needs` says what a group of each unit asks
-//! of nodes, and `capacity` estimates whether the nodes and the `quota` have that to spare.
-//! `outcome` derives the predictions from the limits, the policies and that room, `requests` looks
-//! at the hooks, and `remedy` chooses the advice, most of which goes into one `annotation`.
+//! - `set` converts either kind of set to a list of units, one for each role or sub-role.
+//! - `needs` computes what one group of each unit requires from nodes.
+//! - `capacity` and `quota` estimate whether an additional group fits.
+//! - `outcome` makes the predictions from the rollout limits, the policies and that estimate.
+//! - `requests` checks the `preStop` hooks.
+//! - `remedy` chooses the advice, and `annotation` writes it as an `overrides` annotation.
 //!
-//! `max_unavailable` has the remedy for a rollout that is already waiting for capacity. [`restart`]
-//! decides whether a manifest starts a rollout.
+//! `max_unavailable` builds the patch for a rollout that is already waiting for capacity.
+//! [`restart`] decides whether a manifest starts a rollout.
 
 mod annotation;
 mod capacity;
@@ -23,51 +25,52 @@ mod verdict;
 use serde::Serialize;
 
 pub use self::annotation::{
-    Change, OVERRIDES_WITH_CAPACITY, OVERRIDES_WITHOUT_CAPACITY, WAIT_SECONDS,
+    OVERRIDES_WITH_CAPACITY, OVERRIDES_WITHOUT_CAPACITY, PolicyChange, WAIT_SECONDS,
 };
 use self::capacity::Capacities;
 pub use self::max_unavailable::raise_max_unavailable;
 pub use self::needs::Cluster;
-pub use self::outcome::{Outcome, Outcomes};
+pub use self::outcome::{PredictedOutcome, PredictedOutcomes};
 pub use self::remedy::{CapacityCondition, Remedy};
 pub use self::requests::{RunningRequests, SLEEP_SECONDS};
 use self::set::Set;
 pub use self::set::Subject;
-pub use self::verdict::{Capacity, Shortfall, UnknownReason};
+pub use self::verdict::{Capacity, MissingCapacity, UnknownReason};
 
-/// The predicted cost of each event for a set, and the advice that lowers it.
+/// The predicted effect of a drain, a rollout, a crash and a lost node on a set, with advice.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Forecast {
-    /// The cost of each event, for the role that it hits hardest.
+    /// The predicted outcomes, each for the role that is affected most.
     #[serde(flatten)]
-    pub outcomes: Outcomes,
-    /// The effect of a stop on the requests that a group is running.
+    pub outcomes: PredictedOutcomes,
+    /// The settings that decide whether in-flight requests can finish when a group stops.
     pub requests: RunningRequests,
     /// Whether one more group of each role and sub-role fits, in one slice at a time.
     pub capacity: Capacity,
-    /// The same for all slices that a rollout updates at once, if those are several.
+    /// Whether one more group of each role fits in all slices that a rollout updates at once.
+    /// `None` if a rollout updates one slice at a time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub capacity_in_updating_slices: Option<Capacity>,
     /// The seconds that the slowest role has needed to load the model, if that is known.
     pub load_seconds: Option<i64>,
-    /// The set has the annotation `overrides`, which wins over the fields in its spec.
+    /// Whether the set has the `overrides` annotation, which takes precedence over its spec.
     pub has_overrides: bool,
     /// The advice, most urgent first.
     pub remedies: Vec<Remedy>,
 }
 
 impl Forecast {
-    /// Returns whether a rollout is known to keep serving and to end, at the latest once the
-    /// advised annotation is on the set.
+    /// Returns whether a rollout is predicted to finish without an outage, either with the current
+    /// settings or after the advised `overrides` annotation is applied.
     pub fn rolls_safely_once_annotated(&self) -> bool {
         let adds_surge = |remedy: &Remedy| {
             matches!(remedy, Remedy::Annotate { when: CapacityCondition::Now, changes, .. }
-                if changes.contains(&Change::Surge))
+                if changes.contains(&PolicyChange::Surge))
         };
         match self.outcomes.rollout {
-            Outcome::Serves | Outcome::Degraded => true,
-            Outcome::Unprobed => false,
+            PredictedOutcome::Serves | PredictedOutcome::Degraded => true,
+            PredictedOutcome::Unprobed => false,
             _ => self.remedies.iter().any(adds_surge),
         }
     }
@@ -80,7 +83,7 @@ impl Forecast {
 pub fn forecast(subject: Subject<'_>, cluster: Option<&Cluster>) -> Option<Forecast> {
     let set = Set::read(subject)?;
     let capacities = Capacities::estimate(&set, cluster);
-    let outcomes = Outcomes::predict(&set, &capacities);
+    let outcomes = PredictedOutcomes::predict(&set, &capacities);
     Some(Forecast {
         remedies: remedy::choose(&set, &capacities, &outcomes),
         outcomes,

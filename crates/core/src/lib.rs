@@ -4,20 +4,24 @@
 //! cluster simulator (`crates/sim`) supply those, and both drive the controllers through
 //! [`runtime`].
 //!
-//! Each layer imports only from the layers listed before it:
+//! The modules form layers. Each imports only from the modules above it in this table. "Upstream's
+//! API" is the behavior of LeaderWorkerSet and DisaggregatedSet without any policy of lws.
 //!
-//! 1. [`model`]: the objects as they are cached
-//! 2. [`plan`]: writes and events as data, and their executor
-//! 3. [`cache`], `revision`, [`resources`], in this order: observed state, template hashes, desired
-//!    objects
-//! 4. [`status`]: conditions, rollout progress, revision history and template checks
-//! 5. [`capacity`], [`faulty_nodes`]: which groups lack nodes or quota, and which nodes new pods
-//!    avoid
-//! 6. [`disruption`], [`gang_scheduling`]: node drains, and the objects for a gang scheduler
-//! 7. [`admission`]: defaulting, validation and pod mutation
-//! 8. [`controllers`]: from a snapshot to a plan and a status. They do not use `admission`
-//! 9. [`forecast`]: what a drain, a rollout or a failure would cost
-//! 10. [`runtime`]: work queues, the reconcile driver and leader election
+//! | Module | Implements | Content |
+//! |---|---|---|
+//! | [`model`] | Shared | The objects as they are cached |
+//! | [`plan`] | Shared | Writes and events as data, and their executor |
+//! | [`cache`] | Shared | The watched objects, with indexes |
+//! | `revision`, [`resources`] | Upstream's API | Template hashes, and the desired objects |
+//! | [`status`] | Shared | Conditions, rollout progress, revision history and template checks |
+//! | [`policies`] | The policies of lws | Capacity, faulty nodes and node drains |
+//! | [`gang_scheduling`] | Upstream's API | The objects for a gang scheduler |
+//! | [`admission`] | Upstream's API | Defaulting, validation and pod mutation |
+//! | [`controllers`] | Upstream's API | From a snapshot to a plan and a status, without `admission` |
+//! | [`forecast`] | The kubectl plugin | How a drain, a rollout or a failure would affect a set |
+//! | [`runtime`] | Shared | Work queues, the reconcile driver and leader election |
+//!
+//! `ARCHITECTURE.md` gives a reading path, and lists the places where each policy attaches.
 
 #![deny(missing_docs)]
 

@@ -1,4 +1,5 @@
-//! Cached objects, trimmed to the fields that the controllers read, and shared value types.
+//! The objects in the controllers' cache, trimmed to the fields that the controllers read. Also
+//! defines value types that several modules share.
 
 mod capabilities;
 pub(crate) mod compute_domain;
@@ -39,7 +40,7 @@ pub use group::ignored_containers::IgnoredContainers;
 pub use group::{
     GroupView, Health, Members, Placement, availability, identity, membership, recovery,
 };
-pub use lws::{CLAIM_MISSING, Lws};
+pub use lws::{CLAIM_MISSING, Lws, QUOTA_EXCEEDED, REPLICA_FAILURE, SURGE_EVICTION};
 pub(crate) use meta::FOREGROUND_FINALIZER;
 pub use meta::creator::Creator;
 pub use meta::kind::Kind;

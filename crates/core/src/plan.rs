@@ -1,7 +1,7 @@
 //! The output of a controller: an ordered list of writes and events, as data.
 //!
 //! Controllers perform no I/O. They return a [`Plan`], whose [`Step`]s the [`executor`] turns into
-//! API requests. The manager can stop after any step, so every prefix of a plan must be safe.
+//! API requests. The process can stop after any step, so every prefix of a plan must be safe.
 
 pub(crate) mod batch;
 mod cause;
@@ -35,12 +35,12 @@ pub use self::requirement::Requirement;
 pub use self::step::{OnError, Purpose, Step};
 use crate::model::Target;
 
-/// The decisions that a controller derived from one snapshot.
+/// The writes and events that a controller derived from one snapshot of the cache.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Plan {
     /// Writes, in order.
     pub steps: Vec<Step>,
-    /// Events that depend on no write.
+    /// The events to record whether or not the writes succeed.
     pub events: Vec<Event>,
     /// The delay until the next reconcile, unless a watch event arrives first.
     pub requeue_after: Option<Duration>,
@@ -60,8 +60,8 @@ impl Plan {
         }
     }
 
-    /// Returns whether the plan has nothing to write, record or log. The manager then saves the
-    /// cost of a tracing span; no decision depends on it.
+    /// Returns whether the plan has no writes, events, errors or warnings. This is used only to
+    /// skip the cost of a tracing span.
     pub fn is_idle(&self) -> bool {
         self.steps.is_empty()
             && self.events.is_empty()
@@ -73,9 +73,9 @@ impl Plan {
 /// A write that failed or could not be attempted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FailedWrite {
-    /// The identity, which is the same for every attempt of the write.
+    /// Identifies the write, so that its retries in later reconciles are recognized.
     pub id: WriteId,
-    /// The event that names the write, without the error.
+    /// The event that reports the failure. Its note does not include `error` yet.
     pub event: Event,
     /// The message of the API server, or the reason why no request was sent.
     pub error: String,
@@ -83,10 +83,10 @@ pub struct FailedWrite {
     pub denial: Option<ApiDenial>,
 }
 
-/// The identity of a write across reconciles, whatever its body and its result.
+/// Identifies a write across reconciles, regardless of its body and its result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WriteId {
-    /// The role of the write for the status.
+    /// What the write is for, which decides how the status reports its failure.
     pub purpose: Purpose,
     /// The kind and name of the written object.
     pub target: Target,
@@ -94,7 +94,7 @@ pub struct WriteId {
     pub is_create: bool,
 }
 
-/// An error found during planning. It is logged and the key is requeued.
+/// An error found during planning. It is logged, and the object is reconciled again.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlanError {
     /// The text that is logged as the error of the reconcile.

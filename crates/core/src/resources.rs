@@ -1,8 +1,8 @@
 //! Builders for the objects that the controllers create and apply.
 //!
-//! Objects are built from typed structs and returned as JSON, because the user's pod and claim
-//! templates stay raw to preserve fields that are newer than `k8s-openapi`. Builders never fail: a
-//! malformed template yields an object that the API server rejects with its own error.
+//! Objects are built from typed structs and returned as JSON. The user's pod and claim templates
+//! stay raw JSON, to preserve fields that are newer than `k8s-openapi`. Builders never fail: a
+//! malformed template results in an object that the API server rejects with its own error.
 
 pub mod affinity;
 pub mod child_lws;
@@ -53,7 +53,7 @@ pub(crate) fn spec_patch<T: Serialize + Default>(spec: &T) -> Value {
     json!({"spec": non_default_fields(spec)})
 }
 
-/// Serializes an API type. This cannot fail, because all of their map keys are strings.
+/// Serializes an API type. This cannot fail, because all map keys in API types are strings.
 pub(crate) fn to_json(value: impl Serialize) -> Value {
     serde_json::to_value(value).unwrap_or_default()
 }
@@ -99,8 +99,9 @@ pub(crate) fn owned_metadata(
     }
 }
 
-/// Copies labels or annotations of a LeaderWorkerSet, and adds the child's `own`. [Tool
-/// keys](is_tool_key) and the keys that only admission reads are left out.
+/// Returns the labels or annotations that an object inherits from its LeaderWorkerSet, together
+/// with its `own`. The keys of [deployment tools](is_tool_key) and those that only the webhook
+/// reads are left out.
 fn inherit(source: &CompactMap, own: StringMap) -> StringMap {
     let is_inherited = |key: &str| {
         !is_tool_key(key) && key != annotation::OVERRIDES && key != annotation::UNDONE_VERSION

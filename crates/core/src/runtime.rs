@@ -20,8 +20,8 @@ pub use reconcile::{
     Completed, NextAction, Observed, Planned, Reconcile, ReconcileOutcome, Snapshot,
 };
 
-/// The seconds after which the API server is asked to end a watch.
+/// The `timeoutSeconds` of each watch request.
 ///
-/// A watch of a kind that does not change receives nothing, not even bookmarks. It must end before
-/// the client or a load balancer takes the silence for a dead connection.
+/// If no object of a kind changes, its watch receives nothing, not even bookmarks. The watch must
+/// end before the client or a load balancer mistakes the silence for a dead connection.
 pub const WATCH_TIMEOUT_SECONDS: u32 = 90;

@@ -1,6 +1,6 @@
-//! The parts of a status that LeaderWorkerSets and DisaggregatedSets have in common: conditions,
-//! the state as one word, the progress deadline, the revision history, the failures of nodes and
-//! the dry run of a new template.
+//! The parts of a status that LeaderWorkerSets and DisaggregatedSets have in common. They include
+//! the conditions, the one-word state, the progress deadline, the revision history and the dry run
+//! of a new template.
 
 pub mod conditions;
 pub mod history;

@@ -21,7 +21,7 @@ use tower::util::MapErrLayer;
 
 use crate::{objects, request_timeout};
 
-/// The parameters of a creation that stores nothing.
+/// The parameters of a create request that is a server-side dry run.
 pub const DRY_RUN: PostParams = PostParams {
     dry_run: true,
     field_manager: None,
@@ -110,8 +110,8 @@ impl Connection {
         Ok(Cluster { client, namespace })
     }
 
-    /// Returns the flags that selected the cluster, each after a space. Without them, a printed
-    /// command would change a set of the same name in the current context.
+    /// Returns the `--kubeconfig` and `--context` flags that the user passed, each after a space.
+    /// Printed commands repeat them, so that a pasted command does not change another cluster.
     pub fn cluster_flags(&self) -> String {
         let mut flags = String::new();
         if let Some(path) = &self.kubeconfig {
@@ -125,8 +125,8 @@ impl Connection {
 
     async fn config(&self) -> Result<Config> {
         match self.load_kubeconfig().await {
-            // Fall back to the in-cluster configuration. Outside a pod that fails too, and the
-            // kubeconfig error is the more useful one.
+            // Fall back to the in-cluster configuration. If that fails too, report the kubeconfig
+            // error, which is more useful.
             Err(error) if self.context.is_none() && self.kubeconfig.is_none() => {
                 Config::incluster().or(Err(error))
             }

@@ -26,7 +26,7 @@ use crate::members;
 use crate::names::NameArg;
 
 const NAME: &str = "kubectl_complete-lws";
-/// Keeps an unreachable cluster from freezing the shell.
+/// The time limit for listing names, so that an unreachable cluster does not freeze the shell.
 const LIST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns whether the binary was invoked through the completion symlink.

@@ -48,8 +48,8 @@ pub struct Arguments {
     /// Namespace that the manager runs in.
     #[arg(long, value_name = "NAMESPACE", default_value = "lws-system")]
     system_namespace: String,
-    /// Also list what switching back to this release of the upstream controller does to each set,
-    /// and what to do first. From v0.10 to v1.0.0.
+    /// Also list how switching back to this release of the upstream controller (v0.10 to v1.0.0)
+    /// would affect each set, and what to do first.
     #[arg(long, value_name = "RELEASE", value_parser = Release::parse)]
     switch_back: Option<Release>,
     /// Output format.

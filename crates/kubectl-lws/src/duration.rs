@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// Parses a duration in Go's format that is not negative. As in kubectl, only zero needs no unit.
+/// Parses a non-negative duration in Go's format. As in kubectl, every value except 0 needs a unit.
 pub fn parse(text: &str) -> Result<Duration, String> {
     match text.parse::<kube::core::Duration>() {
         Ok(duration) if !text.is_empty() && !duration.is_negative() => Ok(duration.into()),

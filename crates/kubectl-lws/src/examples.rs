@@ -37,7 +37,7 @@ fn examples() -> PathBuf {
 #[test]
 fn examples_are_valid() {
     let mut files = files(&examples(), "yaml");
-    // KServe creates the sets of its examples.
+    // Skip the KServe examples, which contain no sets. KServe creates the sets.
     files.retain(|file| !file.starts_with(examples().join("kserve")));
     assert!(files.len() >= 15, "{files:?}");
     // The gang examples assume the configuration from docs/tasks/gangs.md.

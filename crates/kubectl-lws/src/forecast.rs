@@ -1,4 +1,5 @@
-//! The last section of `status` and `preview`: what a drain, a rollout or a failure would cost.
+//! The last section of `status` and `preview`, which predicts the effect of a drain, a rollout or a
+//! failure.
 //!
 //! [`fetch`] reads the cluster, [`lws_core::forecast`] predicts, and [`render`] formats the result.
 
@@ -14,7 +15,7 @@ use crate::cluster::{Cluster, Connection, Kind};
 use crate::names::ObjectName;
 use crate::output::Colors;
 
-/// A forecast, with what its commands need to name the set.
+/// A forecast, with the information needed to print commands for its set.
 #[derive(Clone, Debug, Serialize)]
 pub struct Section {
     #[serde(flatten)]
@@ -22,12 +23,12 @@ pub struct Section {
     /// The arguments of kubectl that select the set, such as `lws/llm -n demo`.
     #[serde(skip)]
     target: String,
-    /// The set is stored as it was read, and is not a manifest.
+    /// Whether the forecast describes a stored set, as opposed to a manifest.
     #[serde(skip)]
     is_applied: bool,
 }
 
-/// A report that has the further key `forecast` in JSON and YAML.
+/// A report with an additional `forecast` key in JSON and YAML.
 #[derive(Serialize)]
 pub struct WithForecast<T> {
     #[serde(flatten)]
@@ -54,7 +55,7 @@ impl<T> WithForecast<T> {
 }
 
 impl Section {
-    /// Makes the forecast for a stored set, if it is available.
+    /// Makes the forecast for a stored set. Returns `None` unless the set is `Available`.
     pub async fn for_stored(
         connection: &Connection,
         cluster: &Cluster,

@@ -25,7 +25,7 @@ use crate::{duration, members, output, watch};
 #[command(after_help = "Examples:
   kubectl lws logs llm 1                    Print the logs of group 1
   kubectl lws logs llm 1 -f                 Follow them, even if the group is recreated
-  kubectl lws logs llm 1 --since 10m        Print those of the last 10 minutes
+  kubectl lws logs llm 1 --since 10m        Print the logs of the last 10 minutes
   kubectl lws logs llm -c vllm --tail 20    Print the last lines of one container in all groups
   kubectl lws logs dset/llm --role decode   Print the logs of one role")]
 pub struct Arguments {
@@ -70,8 +70,8 @@ fn parse_time(text: &str) -> Result<Timestamp, &'static str> {
 }
 
 impl Arguments {
-    /// Returns the parameters for the log of `container`. `--tail` and `--since` apply only to the
-    /// initial containers, so that `--follow` misses no line of one that starts later.
+    /// Returns the request parameters for the log of `container`. `--tail` and `--since` apply only
+    /// to containers that existed at the start, so that `--follow` prints later containers in full.
     fn log_params(&self, container: &str, is_initial: bool) -> LogParams {
         let mut params = LogParams {
             container: Some(container.to_owned()),
@@ -157,7 +157,7 @@ impl Logs<'_> {
         let mut known = BTreeSet::new();
         let changes = watch::object_and_pods(&self.cluster, &self.name);
         let discover = watch::on_change(changes, async || {
-            // Nothing matches while the group is being recreated.
+            // Ignore selection errors, because no pod matches while the group is being recreated.
             let sources = filter.select(&self.pods().await?).unwrap_or_default();
             ensure!(
                 sources.len() <= *max_log_requests,
@@ -205,7 +205,7 @@ impl Logs<'_> {
         let params = arguments.log_params(&source.container, is_initial);
         let pods: Api<Pod> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
         let mut log = pin!(pods.log_stream(&source.pod, &params).await?);
-        // A long line wraps to the start of a row, where only the color tells it from a prefix.
+        // Color the prefix, so that the wrapped part of a long line cannot be mistaken for one.
         let prefix = self.colors.paint(Style::Success, &format!("[{source}]"));
         let mut line = Vec::new();
         while log.read_until(b'\n', &mut line).await? > 0 {

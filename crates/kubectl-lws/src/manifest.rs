@@ -79,7 +79,7 @@ fn text(file: &Path) -> io::Result<String> {
 /// Parses the content of one file, and flattens `List` objects.
 pub fn parse(text: &str) -> Result<Vec<Manifest>> {
     let mut options = serde_saphyr::Options::default();
-    // kubectl reads YAML 1.1, where `0755` is octal, and keeps the last of two equal keys.
+    // Parse like kubectl: `0755` is octal as in YAML 1.1, and the last of two equal keys wins.
     options.legacy_octal_numbers = true;
     options.duplicate_keys = serde_saphyr::DuplicateKeyPolicy::LastWins;
     let json: Result<Vec<Value>, _> = serde_json::Deserializer::from_str(text)
@@ -128,7 +128,8 @@ fn normalize_numbers(value: &mut Value) {
     }
 }
 
-/// Returns `None` for an object of another kind, and fails on an unsupported version.
+/// Converts an object to a [`Manifest`]. Returns `None` for other kinds, and fails on an
+/// unsupported `apiVersion`.
 fn to_manifest(object: Value) -> Result<Option<Manifest>> {
     let text = |pointer: &str| str_at(&object, pointer);
     let (group, version) = text("/apiVersion").split_once('/').unwrap_or_default();

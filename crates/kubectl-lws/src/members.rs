@@ -63,8 +63,8 @@ pub fn role_names(ds: &DisaggregatedSet) -> BTreeSet<String> {
     names
 }
 
-/// Selects from the `sets` and `pods` that have the name label of `ds`. Anyone can copy labels, so
-/// `ds` must control the set, and each pod must fit one of its groups.
+/// Returns the `pods` that belong to `ds` and, if given, to `role`. Anyone can copy labels, so a
+/// pod counts only if it belongs to a group of a LeaderWorkerSet that `ds` controls.
 fn of_ds(
     ds: &DisaggregatedSet,
     sets: &[LeaderWorkerSet],
@@ -83,7 +83,8 @@ fn of_ds(
         return Ok(members);
     };
     members.retain(|pod| has_role(pod, role));
-    // A role that was removed from the spec keeps its pods until the rollout is complete.
+    // Reject an unknown role only if it has no pods, because a removed role keeps its pods until
+    // the rollout is complete.
     let names = role_names(ds);
     if members.is_empty() && !names.contains(role) {
         let names = Vec::from_iter(names).join(", ");

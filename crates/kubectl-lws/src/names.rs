@@ -25,7 +25,7 @@ impl FromStr for NameArg {
             Some((kind, name)) => (Some(parse_kind(&kind.to_ascii_lowercase())?), name),
             None => (None, text),
         };
-        // The name becomes part of URLs and label selectors.
+        // Validate the name, because it becomes part of URLs and label selectors.
         let is_alphanumeric = |c: char| c.is_ascii_alphanumeric();
         let is_allowed = |c| is_alphanumeric(c) || c == '-' || c == '.';
         if !name.starts_with(is_alphanumeric) || !name.chars().all(is_allowed) {

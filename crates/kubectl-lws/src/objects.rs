@@ -17,8 +17,8 @@ use serde::de::DeserializeOwned;
 
 use crate::output::{self, SHORT_KEY_LEN};
 
-/// Lists objects, and warns about each that has undecodable fields. A kind that is not installed,
-/// as under an older upstream, has no objects.
+/// Lists objects, and warns about undecodable fields. Returns an empty list if the CRD is not
+/// installed, as with older upstream releases.
 pub async fn list<K>(api: &Api<Lenient<K>>, params: &ListParams) -> kube::Result<Vec<K>>
 where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
@@ -85,7 +85,7 @@ pub fn members<K: Resource>(lws: &LeaderWorkerSet, mut pods: Vec<K>) -> Vec<K> {
 /// Returns whether the command line argument `group` selects the pod's group: by index, by leader
 /// pod name or, with `groupIdentity: Hash`, by a prefix of the hash that replaces the index.
 pub fn is_in_group(pod: &Pod, group: &str) -> bool {
-    // A worker names its leader in an annotation. A leader has none.
+    // A worker has its leader's name in an annotation. For a leader, use its own name.
     let leader = state::leader_name(pod.annotations()).or(pod.metadata.name.as_deref());
     if leader == Some(group) {
         return true;

@@ -17,7 +17,7 @@ pub const SHORT_KEY_LEN: usize = 8;
 const MAX_COLUMN_WIDTH: usize = 256;
 /// The spaces between two columns, as in kubectl.
 const COLUMN_GAP: usize = 3;
-/// The columns to which text is wrapped if stdout is no terminal.
+/// The width to which text is wrapped if stdout is not a terminal.
 pub const DEFAULT_WIDTH: usize = 100;
 
 /// The value of `--output`.
@@ -100,8 +100,8 @@ impl Colors {
 
 /// Replaces the characters that could end a line or control a terminal with spaces.
 ///
-/// Tenants write logs, events, messages and annotations. Each line of text output passes through
-/// this function, so that they cannot forge another line, or change what an administrator sees.
+/// Logs, events, messages and annotations are untrusted. Every line of text output passes through
+/// this function, so that a tenant cannot forge a line or change what an administrator sees.
 pub fn one_line(text: &str) -> String {
     text.replace(is_unprintable, " ")
 }
@@ -115,13 +115,13 @@ pub fn width() -> usize {
     }
 }
 
-/// Breaks `text` into lines of at most `width` columns. The first starts with `prefix`, and the
-/// others with `indent`, so that none can pass for another message.
+/// Breaks `text` into lines of at most `width` columns. The first line starts with `prefix`. Later
+/// lines start with `indent`, so that they cannot be mistaken for another message.
 pub fn wrap(text: &str, prefix: &str, indent: &str, width: usize) -> Vec<String> {
     let options = textwrap::Options::new(width)
         .initial_indent(prefix)
         .subsequent_indent(indent)
-        // The names of pods and nodes stay whole.
+        // Do not break pod and node names at their hyphens.
         .word_splitter(WordSplitter::NoHyphenation);
     let text = one_line(text);
     let lines = textwrap::wrap(&text, options).into_iter();
@@ -188,8 +188,8 @@ impl Table {
         self.lines.push(Line::Text(style, text.into()));
     }
 
-    /// Renders the table in any width. A row continues on the next line only after a cell that is
-    /// wider than [`MAX_COLUMN_WIDTH`].
+    /// Renders the table without a width limit. A row continues on the next line only after a cell
+    /// that is wider than [`MAX_COLUMN_WIDTH`].
     pub fn render(&self, colors: Colors) -> String {
         self.render_within(usize::MAX, colors)
     }
@@ -209,8 +209,9 @@ impl Table {
         text
     }
 
-    /// Shortens the rows to one line of `max_width` columns, and returns whether that was needed.
-    /// A wide first column has `long` replaced with `short`. Then the last columns are omitted.
+    /// Shortens each row to fit `max_width`, and returns whether any row was too long. If the first
+    /// column is wide, replaces `long` with `short` in it. Then drops the columns that still do not
+    /// fit.
     pub fn shorten(&mut self, max_width: usize, long: &str, short: &str) -> bool {
         let widths = self.widths(MAX_COLUMN_WIDTH);
         if fitting_columns(&widths, max_width) == widths.len() {
@@ -337,8 +338,8 @@ pub fn print_stderr(message: &str) {
     let _ = writeln!(std::io::stderr(), "{}", indented(message));
 }
 
-/// Indents all lines but the first, so that none can pass for another message. The error for a
-/// malformed manifest has several, because it quotes the file.
+/// Indents all lines but the first, so that they cannot be mistaken for another message. For
+/// example, a parse error has several lines because it quotes the manifest.
 fn indented(message: &str) -> String {
     let lines: Vec<String> = message.lines().map(one_line).collect();
     lines.join("\n    ")

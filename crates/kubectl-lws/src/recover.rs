@@ -22,7 +22,7 @@ use crate::{members, objects, output};
 #[command(after_help = "Examples:
   kubectl lws recover llm                       Recover all groups that exceeded maxGroupRestarts
   kubectl lws recover llm 1                     Recover only group 1
-  kubectl lws recover dset/llm --role decode    Recover those of one role
+  kubectl lws recover dset/llm --role decode    Recover the groups of one role
 
 Recovery resets the restart count and removes the failed pods, so inspect them first.")]
 pub struct Arguments {
@@ -37,7 +37,8 @@ pub struct Arguments {
     write: WriteOptions,
 }
 
-/// Rejects a sub-role. An exhausted group is terminating, so it may have lost that label.
+/// Parses `--role`, and rejects a sub-role. The pods of a group that exhausted its restart limit
+/// are terminating, and may have lost their sub-role label.
 fn parse_role(text: &str) -> Result<String, String> {
     match text.split_once('/') {
         Some((role, _)) => Err(format!(
@@ -118,7 +119,8 @@ fn names(leaders: &[&Pod]) -> String {
     Vec::from_iter(leaders.iter().copied().map(Pod::name_any)).join(", ")
 }
 
-/// Builds the patch. The UID makes it fail on a replacement pod with the same name.
+/// Builds the patch that requests recovery. It includes the UID, so that it fails on a replacement
+/// pod with the same name.
 fn recovery_patch(leader: &Pod) -> Value {
     let (key, value) = state::encode_recovery_request();
     json!({"metadata": {"uid": leader.metadata.uid, "annotations": {key: value}}})

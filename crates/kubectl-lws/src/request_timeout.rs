@@ -28,8 +28,8 @@ pub fn apply(client: Client, timeout: Duration) -> Client {
     Client::new(service, namespace)
 }
 
-/// Sends a request and reads its response within `timeout`. A stream only has to start in that
-/// time, because it may be silent for hours, and a log that is cut off would lose lines.
+/// Sends a request and reads its response within `timeout`. For a watch or a followed log, only the
+/// response headers must arrive in time, because the stream may run for hours.
 async fn send(
     client: Client,
     request: Request<Body>,

@@ -39,7 +39,8 @@ use crate::{duration, objects, watch};
 /// How long the status may report more ready groups than the pods show before it counts as stale.
 const STALE_AFTER: Duration = Duration::from_secs(5);
 
-/// The states in which the message of `Available` names a cause that [`PODS_FAILING`] does not.
+/// The reasons of the `Available` condition for which its message is shown as the cause of a slow
+/// rollout. [`PODS_FAILING`] does not cover these causes.
 const BLOCKED_STATES: [&str; 3] = ["NodeLost", "PodsStuck", "Unschedulable"];
 
 /// Commands of `kubectl lws rollout`.
@@ -79,7 +80,7 @@ pub enum Command {
             value_parser = clap::value_parser!(i64).range(0..)
         )]
         to_revision: i64,
-        /// Show the change without making it. Without a value, it means client.
+        /// Show the change without making it. --dry-run alone means --dry-run=client.
         #[arg(
             long, value_name = "STRATEGY", value_enum, default_value_t,
             num_args = 0..=1, require_equals = true, default_missing_value = "client"
@@ -90,8 +91,8 @@ pub enum Command {
     Restart(UpdateOptions),
     /// Stop updating further groups.
     #[command(
-        after_help = "Failed groups are still recreated, the set can be scaled, and the progress deadline stops.
-If no rollout is in progress, the next template change replaces no group until it is resumed."
+        after_help = "While paused, failed groups are still recreated, the set can be scaled, and the progress deadline does not run.
+If no rollout is in progress, the next template change replaces no group until you resume."
     )]
     Pause(UpdateOptions),
     /// Resume a paused rollout.
@@ -171,8 +172,8 @@ pub enum Progress {
     Stalled(String),
 }
 
-/// Returns the rollout state if the status reports a failure or the wait for a move, or predates
-/// the current generation.
+/// Returns the rollout state if the status reports a failure, waits for a surge eviction, or is
+/// older than the spec. Returns `None` if the group counts decide the state.
 fn failed_or_stale(
     object: &impl ResourceExt,
     conditions: &[Condition],
@@ -180,7 +181,7 @@ fn failed_or_stale(
 ) -> Option<Progress> {
     let name = object.name_any();
     let generation = object.meta().generation;
-    // A condition of an earlier generation may be about a spec that has been fixed since.
+    // Ignore conditions from earlier generations, because the spec may have been fixed since.
     let current =
         |kind| find_true(conditions, kind).filter(|found| found.observed_generation == generation);
     if let Some(stalled) = current(STALLED) {
@@ -205,7 +206,7 @@ fn failed_or_stale(
     None
 }
 
-/// Adds the reason for which groups do not become ready to a rollout that waits.
+/// If the rollout is waiting, appends the reason why groups are not becoming ready.
 fn with_cause(progress: Progress, conditions: &[Condition]) -> Progress {
     let cause = find(conditions, AVAILABLE)
         .filter(|it| BLOCKED_STATES.contains(&it.reason.as_str()))
@@ -241,8 +242,8 @@ fn count_groups(object: &LeaderWorkerSet, status: &LeaderWorkerSetStatus) -> Pro
     let desired = object.spec.replicas();
     let partition = effective_partition(&object.spec);
     let to_update = desired.saturating_sub(partition).max(0);
-    // `updatedReplicas` includes surge groups, although they replace no old group. They are removed
-    // only once the partition is 0.
+    // Subtract the surge groups from `updatedReplicas`, because they replace no old group. Surge
+    // groups are removed only once the partition is 0.
     let surge = status.replicas.saturating_sub(desired).max(0);
     let updated = status.updated_replicas.saturating_sub(surge).max(0);
     // A surge or scale-down can leave more groups ready than are desired.
@@ -414,8 +415,8 @@ async fn plan_restart(cluster: &Cluster, name: &ObjectName) -> Result<Update> {
     })
 }
 
-/// Builds the patch that restarts a DisaggregatedSet. It writes the roles back, so it takes them
-/// untyped: the API types would drop the fields of a CRD that is newer than the plugin.
+/// Builds the patch that restarts a DisaggregatedSet. The patch rewrites all roles, so they are
+/// read as raw JSON. The API types would drop fields that are newer than the plugin.
 fn restart_ds(stored: Lenient<DynamicObject>, now: Timestamp) -> Result<Value> {
     if stored.errors.in_spec().is_some() {
         bail!(objects::describe_errors("DisaggregatedSet", &stored));
@@ -497,7 +498,8 @@ async fn follow_and_verify(
 #[derive(PartialEq, Eq)]
 struct Observation {
     progress: Progress,
-    /// The lines that give the command to raise `maxUnavailable`, if the status advises that.
+    /// The text with the command that raises `maxUnavailable`. Empty unless the status advises
+    /// that.
     command: String,
 }
 
@@ -511,8 +513,9 @@ impl Observation {
     }
 
     fn of_ds(set: &DisaggregatedSet, target: &str) -> Self {
-        // The status also gives the advice while new groups are only loading. If the set serves and
-        // reports no problem, the command would cause a needless outage.
+        // Omit the command if the set is rolling out normally. The status advises raising
+        // `maxUnavailable` even while new groups are only loading, when that would cause a needless
+        // outage.
         let is_healthy = set
             .status
             .as_ref()
@@ -528,8 +531,8 @@ impl Observation {
         }
     }
 
-    /// Prints a rollout that is in progress, fails on a stalled one, and returns the summary of a
-    /// complete one.
+    /// Prints the progress of a waiting rollout. Returns the summary of a complete rollout, and
+    /// fails if the rollout is stalled.
     fn show(&self) -> Result<Option<String>> {
         match &self.progress {
             Progress::Done(summary) => Ok(Some(summary.clone())),

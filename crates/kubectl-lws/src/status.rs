@@ -38,7 +38,7 @@ use crate::watch;
 const EXAMPLES: &str = "Examples:
   kubectl lws status                List the sets of both kinds in the namespace
   kubectl lws status -A             List them in all namespaces
-  kubectl lws status llm            Show groups and pods, and what a drain would cost
+  kubectl lws status llm            Show groups and pods, and the effect of a drain
   kubectl lws status llm -w         Show them again after every change
   kubectl lws status dset/llm       Show a DisaggregatedSet and its LeaderWorkerSets
   kubectl lws status llm -o json";
@@ -49,7 +49,8 @@ const EXAMPLES: &str = "Examples:
 pub struct Arguments {
     /// NAME, lws/NAME or dset/NAME. If omitted, lists all sets.
     name: Vec<NameArg>,
-    /// List the sets that have these labels, and the children of such DisaggregatedSets.
+    /// List only the sets with these labels. A matching DisaggregatedSet is listed with its
+    /// LeaderWorkerSets.
     #[arg(short = 'l', long, conflicts_with = "name", value_parser = parse_selector)]
     selector: Option<String>,
     /// Print the status again whenever it changes, without the forecast.
@@ -74,7 +75,7 @@ pub async fn run(
     for name in qualify(&arguments.name) {
         names.push(name.resolve(&cluster).await?);
     }
-    // This is checked once, so that `--watch` does not repeat the warning.
+    // Check access to DisaggregatedSets only once, so that `--watch` does not repeat the warning.
     let lists_ds = names.is_empty()
         && fetch::can_list_disaggregated_sets(&cluster, arguments.all_namespaces).await?;
     let separator = arguments.output.separator();
@@ -142,7 +143,8 @@ async fn list(
     let sets = fetch::leader_worker_sets(cluster, everywhere, selector, &parents).await?;
     let mut lines: Vec<_> = parents.iter().map(report::ds_summary).collect();
     lines.extend(sets.iter().map(report::summary));
-    // The name of a child starts with that of its DisaggregatedSet, so it follows its parent.
+    // Sorting by name puts each child after its DisaggregatedSet, whose name is a prefix of the
+    // child's.
     lines.sort_by(|a, b| (&a.namespace, &a.name).cmp(&(&b.namespace, &b.name)));
     output::format(&lines, arguments.output, || {
         render::list(&lines, everywhere, colors)
@@ -157,7 +159,8 @@ async fn describe(
     colors: Colors,
 ) -> Result<String> {
     let format = arguments.output;
-    // A watch would list all pods of the cluster again after every change.
+    // Skip the forecast with `--watch`, because it would list all pods of the cluster after every
+    // change.
     let forecast = if arguments.watch {
         None
     } else {

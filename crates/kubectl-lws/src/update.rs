@@ -73,7 +73,7 @@ pub struct UpdateOptions {
     selection: Selection,
     #[command(flatten)]
     write: WriteOptions,
-    /// Change a set even if another object controls it, whose controller may undo the change.
+    /// Change a set even if another controller owns it and may undo the change.
     #[arg(long)]
     force: bool,
 }
@@ -100,7 +100,7 @@ pub async fn update(
     let store = options.write.patch_params();
     let check = store.clone().dry_run();
     if dry_run == DryRun::None {
-        // The first update needs no check: if it is denied, nothing has been changed yet.
+        // Dry-run all updates but the first. If the first is denied, nothing has been changed yet.
         for (update, name) in updates.iter().skip(1) {
             apply(cluster, name, update.clone(), &check, &plan)
                 .await
@@ -125,10 +125,10 @@ pub async fn update(
     Ok(())
 }
 
-/// Fails if a platform controls the set. Its controller may undo the change at its next write.
+/// Fails if another controller, such as KServe, owns the set, because it may undo the change.
 async fn ensure_no_controller(cluster: &Cluster, name: &ObjectName) -> Result<()> {
     let set = cluster.dynamic_api(name.kind).get(&name.name).await?.object;
-    // Planning refuses the child of a DisaggregatedSet, even with `--force`.
+    // Let a child of a DisaggregatedSet pass. Planning rejects it later, even with `--force`.
     if name.kind == Kind::LeaderWorkerSet && names::parent(&set).is_some() {
         return Ok(());
     }

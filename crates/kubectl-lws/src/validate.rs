@@ -18,7 +18,7 @@ use crate::manifest::Manifest;
 use crate::output::Format;
 use crate::{manifest, output, schema};
 
-/// The client whose request is imitated.
+/// The field manager that validation assumes, as if kubectl sent the request.
 const FIELD_MANAGER: &str = "kubectl";
 
 const EXAMPLES: &str = "Examples:
@@ -70,7 +70,8 @@ impl AssumedConfig {
                 workload: is_native,
                 pod_group: is_native,
             },
-            // A manifest that opts in is meant for a cluster that has them.
+            // Assume that a manifest that requests ComputeDomains is meant for a cluster that
+            // supports them.
             compute_domains: DomainSupport::Served,
             ..Capabilities::default()
         }
@@ -153,8 +154,8 @@ pub fn validate(
     ))
 }
 
-/// Returns the object that the mutating webhook makes of a manifest, as a create or as an update of
-/// `old`. A manifest that it denies is returned as it is.
+/// Returns the manifest as the mutating webhook would change it, for a create or for an update of
+/// `old`. Returns the manifest unchanged if the webhook denies it.
 pub fn mutated(manifest: &Manifest, old: Option<&Value>) -> Value {
     mutate(manifest, old).map_or_else(|_| manifest.object.clone(), |mutated| mutated.object)
 }

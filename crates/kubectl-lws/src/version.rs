@@ -17,7 +17,7 @@ const CONTAINER: &str = "manager";
 #[derive(clap::Args)]
 #[command(after_help = "Examples:
   kubectl lws version             Print the versions of the plugin and the manager
-  kubectl lws version --client    Print only that of the plugin
+  kubectl lws version --client    Print only the plugin's version
 
 The manager's version is the image tag in its Deployment.")]
 pub struct Arguments {

@@ -1,4 +1,4 @@
-//! Collects the warnings of admission, which the API server sends in headers that kube drops.
+//! Collects admission warnings from the `Warning` response headers, which kube-rs discards.
 
 use std::sync::mpsc::{self, Receiver};
 

@@ -24,7 +24,7 @@ const MIN_INTERVAL: Duration = Duration::from_millis(500);
 /// Maximum time between two reads, because a read may depend on objects that are not watched.
 const RESYNC_INTERVAL: Duration = Duration::from_secs(30);
 
-/// A stream with one item per watch event. It yields only errors that a retry cannot fix.
+/// A stream with one item per watch event. It contains only errors that a retry cannot fix.
 pub type Changes = BoxStream<'static, Result<()>>;
 
 /// Watches the objects that `config` selects.
@@ -36,7 +36,7 @@ where
         .default_backoff()
         .filter_map(move |event| {
             ready(match event {
-                // A list counts as one change, when it is complete.
+                // Report the initial list as a single change, once it is complete.
                 Ok(watcher::Event::Init | watcher::Event::InitApply(_)) => None,
                 Ok(_) => Some(Ok(())),
                 Err(error) => match check_error(&error, &description) {

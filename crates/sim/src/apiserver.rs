@@ -99,7 +99,8 @@ pub struct Store {
     /// Number of names generated from `generateName`.
     generated: u64,
     admission: Capabilities,
-    /// The suspects that the webhook has cached for the next pod that is created.
+    /// The avoided nodes that the pod webhook has cached, and applies to the next pod that is
+    /// created.
     pub(crate) avoided_nodes: AvoidedNodes,
     foreign_webhook: Option<ForeignWebhook>,
     now: Timestamp,

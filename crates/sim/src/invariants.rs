@@ -83,7 +83,7 @@ pub enum Invariant {
     PendingGroupKept,
     /// Recreations are counted and stop at `maxGroupRestarts`.
     RestartLimit,
-    /// Recreations wait for `restartBackoff`, and those of unready groups for their turn.
+    /// Recreations wait for `restartBackoff`, and unready groups are queued for recreation.
     RestartBackoff,
     /// A revision identifies one template, and workers have their leader's revision.
     RevisionConsistency,
@@ -93,15 +93,15 @@ pub enum Invariant {
     MaxUnavailable,
     /// A rollout removes an old group whose leader is Ready only within `maxUnavailable`.
     ReadyLeadersKept,
-    /// A rollout stays within `maxSurge` and keeps surge groups while it needs them. A move
-    /// has the same limit, or one spare group without surge.
+    /// A rollout stays within `maxSurge` and keeps surge groups while it needs them. Surge
+    /// evictions have the same limit, but may add one group even if `maxSurge` is 0.
     MaxSurge,
     /// Every group at or above the user's partition is eventually updated.
     RolloutCompletes,
     /// With `schedulingDeadlineSeconds`, as many groups serve as the nodes can hold.
     GroupsThatFitServe,
-    /// Without a new failure, eviction or change of the spec, the replacements of a group are
-    /// deleted again and again only after the backoff of yields.
+    /// lws deletes the replacements of a group repeatedly only after the backoff between reclaims.
+    /// A new failure, eviction or change of the spec is exempt.
     NoRepeatedDeletion,
     /// A rollout with surge lets at most `maxUnavailable` new groups wait for nodes.
     StartLimit,

@@ -83,11 +83,12 @@ pub enum Mutant {
     ExtraGroup,
     /// Never lowers the partition below 1.
     SkipsLastGroup,
-    /// Never deletes a group that should yield.
+    /// Never deletes a group whose capacity should be reclaimed.
     NeverReclaims,
-    /// Trusts the cache that a group that yields is still partial.
+    /// Reclaims a group without checking on the API server that it is still partially scheduled.
     ReclaimsWithoutChecks,
-    /// Does not count the rounds of yields that completed no group, and so never backs off.
+    /// Does not count the rounds of reclaims after which no further group was scheduled, and so
+    /// never backs off.
     SkipsReclaimBackoff,
     /// Starts all new groups of a rollout at once.
     IgnoresStartOrder,
@@ -133,11 +134,11 @@ pub enum Mutant {
     IgnoresNodePools,
     /// Shortens every progress deadline to 1 second.
     StallsAtOnce,
-    /// Keeps a spare group although it has no room.
+    /// Keeps the surge group of an eviction although it lacks capacity.
     KeepsPendingSurgeGroups,
     /// Lets a rollout treat every leader as unready unless its workers are ready too.
     IgnoresReadyLeaders,
-    /// Lets an eviction pass as soon as its move has begun.
+    /// Allows an eviction as soon as its surge eviction has begun.
     EvictsBeforeTheSurgeGroupServes,
 }
 

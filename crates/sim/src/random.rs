@@ -21,7 +21,8 @@ impl Rng {
         z ^ (z >> 31)
     }
 
-    /// Returns a number in `range`. An empty range yields 0 and does not advance the generator.
+    /// Returns a number in `range`. For an empty range, returns 0 and does not advance the
+    /// generator.
     pub fn u64(&mut self, range: RangeTo<u64>) -> u64 {
         match range.end {
             0 => 0,

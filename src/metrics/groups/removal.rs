@@ -1,12 +1,13 @@
-//! Tells which leaders a rollout or a scale-down may remove. A deleted pod does not say who
-//! deleted it, so only the state of its set distinguishes these removals from a loss.
+//! Decides which leaders a rollout or a scale-down may delete. A pod does not record who deleted
+//! it, so only the state of its set distinguishes a planned deletion from an outage.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use lws_core::model::{GroupView, Lws, Pod, ReplicaSet, StatefulSet, Uid};
 
-/// A LeaderWorkerSet, its leaders and their controllers, as one of its reconciles saw them.
+/// A LeaderWorkerSet with its leader pods and their StatefulSet or ReplicaSets, as one reconcile
+/// saw them.
 pub(in crate::metrics) struct SetView<'a> {
     pub lws: &'a Lws,
     pub leaders: &'a [Arc<Pod>],
@@ -22,7 +23,8 @@ impl SetView<'_> {
         let active = self.leaders.iter().filter(is_active).count();
         let active = i64::try_from(active).unwrap_or(i64::MAX);
         self.leaders.iter().filter(move |leader| {
-            // The workload can still be scaled down when the spec is scaled up again.
+            // Compare with the lower of the set's and the workload's `replicas`. The workload may
+            // still be scaling down after the set was scaled up again.
             let is_surplus = if leader.is_hash() {
                 let owner = self.replica_set_of(leader);
                 owner.is_none_or(|owner| active > replicas.min(owner.replicas.into()))
@@ -34,8 +36,8 @@ impl SetView<'_> {
         })
     }
 
-    /// Returns whether a rollout may replace `leader`, which need not exist any more. With Hash
-    /// identity, that holds for every leader until one ReplicaSet has all replicas.
+    /// Returns whether a rollout may replace `leader`, which may already be deleted. With Hash
+    /// identity, this is true for every leader until a single ReplicaSet has all replicas.
     pub(super) fn is_rolling_over(&self, leader: &Pod) -> bool {
         if leader.is_hash() {
             let mut in_use = self.replica_sets.values().filter(|it| it.replicas > 0);
@@ -48,7 +50,7 @@ impl SetView<'_> {
         })
     }
 
-    /// Returns whether the controllers of the leaders have stopped acting on earlier specs.
+    /// Returns whether the leaders' StatefulSet or ReplicaSets have observed their latest spec.
     pub(super) fn is_observed(&self) -> bool {
         let mut replica_sets = self.replica_sets.values();
         self.leader_sts.is_none_or(StatefulSet::is_observed)

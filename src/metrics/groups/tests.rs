@@ -233,7 +233,7 @@ fn scale_up_is_no_recovery_from_a_failure_before_a_scale_down() {
 }
 
 #[test]
-fn later_rollout_is_no_recovery_from_the_failure_of_a_surge_or_spare_group() {
+fn later_rollout_is_no_recovery_from_the_failure_of_a_surge_group() {
     for leader in IDENTITIES {
         let mut surging = lws("demo", 1);
         surging["status"]["replicas"] = json!(2);

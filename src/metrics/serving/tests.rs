@@ -82,7 +82,7 @@ fn accelerators_are_idle_while_their_group_does_not_serve() {
 }
 
 #[test]
-fn group_whose_worker_a_quota_rejects_is_partial() {
+fn group_is_partially_scheduled_if_a_quota_rejects_its_worker() {
     let set = with_condition(lws("demo", 1), "QuotaExceeded", "True");
     let leader = running(pod("demo", 0, 0, 2), 1, false);
     let scraped = scrape(&runtime_with(vec![set], vec![leader]));

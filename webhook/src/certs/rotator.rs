@@ -299,8 +299,9 @@ impl<'a> CertRotator<'a> {
             if served == certs {
                 return Ok(());
             }
-            // An API server that does not trust the new CA yet would fail every webhook call. That
-            // is no reason to wait if the current certificate has expired, because it fails too.
+            // Keep the old certificate until the API servers trust the new CA, or every webhook
+            // call would fail. If the old certificate has expired, switch at once, because calls
+            // fail anyway.
             let is_trusted = served.ca == certs.ca || self.is_propagated(certs);
             if !is_trusted && expiry(&served.server).is_some_and(|end| end > now) {
                 return Ok(());

@@ -78,7 +78,7 @@ pub(super) fn matches_server_name(certificate: &X509Certificate<'_>, name: &str)
     }
     match certificate.extended_key_usage() {
         Ok(Some(usage)) => usage.value.server_auth || usage.value.any,
-        // Only the extension restricts what a certificate may be used for.
+        // Without an extended key usage extension, a certificate may be used for any purpose.
         Ok(None) | Err(_) => true,
     }
 }

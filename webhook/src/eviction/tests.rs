@@ -243,7 +243,7 @@ async fn worker_is_left_to_the_api_server_if_its_leader_can_never_be_evicted() {
 }
 
 #[tokio::test]
-async fn eviction_waits_for_a_move_unless_it_is_a_dry_run_or_the_mark_is_denied() {
+async fn eviction_waits_for_a_surge_group_unless_it_is_a_dry_run_or_the_annotation_is_denied() {
     let failure = |code: u16| json!({"status": "Failure", "code": code, "message": "m"});
     for (response, is_dry_run, expected) in [
         (json!({"code": 200, "metadata": {}}), false, "429"),

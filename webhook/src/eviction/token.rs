@@ -31,7 +31,8 @@ const RETRY_DELAY: Duration = Duration::from_secs(5);
 pub(super) struct Token(Mutex<Option<u128>>);
 
 impl Token {
-    /// Checks a presented token. Comparing integers leaks no matching prefix through timing.
+    /// Returns whether `presented` is the token. It compares integers, so timing reveals no
+    /// matching prefix.
     pub fn accepts(&self, presented: &str) -> bool {
         parse(presented).is_some_and(|presented| *self.0.lock() == Some(presented))
     }

@@ -72,7 +72,7 @@ pub(super) fn steps(part: Part) -> Vec<Step> {
         Part::Operations => step("cluster", &["operations"], &[SharedCluster]),
         Part::Packaging => step("cluster", &["packaging"], &[]),
         Part::Smoke => step("cluster", &["smoke"], &[]),
-        // Leaves out the README's promises, which need the optional webhooks.
+        // Leaves out the README's claims, which need the optional webhooks.
         Part::Minimal => step(
             "cluster",
             &["e2e/lws", "e2e/ds", "features"],

@@ -48,7 +48,7 @@ pub(crate) fn leader_worker_set() -> Vec<Rule> {
     .concat()
 }
 
-/// Returns the rules for `subGroupSize`. A missing value violates only the first.
+/// Returns the rules for `subGroupSize`. A missing value violates only the rule that requires it.
 fn subgroup_rules() -> Vec<Rule> {
     let required = ratcheting(
         messages::SUBGROUP_SIZE_REQUIRED,
@@ -110,7 +110,8 @@ fn restart_rules() -> Vec<Rule> {
             format!("self.{BASE} <= self.{CAP} || self.{BASE} == 10"),
             format!("oldSelf.{BASE} == self.{BASE} && oldSelf.{CAP} == self.{CAP}"),
         ),
-        // With the default base, the cap is the field that the user set.
+        // If `baseSeconds` has its default value, report the error at `capSeconds`, which the user
+        // set.
         ratcheting(
             messages::RESTART_BACKOFF_ORDER,
             CAP_FIELD,
@@ -187,11 +188,12 @@ pub(crate) fn placement() -> Vec<Rule> {
     ]
 }
 
-/// Builds a ratcheting rule from the CEL expression `holds`. An object that already violates it can
-/// still be updated, as long as the expression `unchanged` is true.
+/// Builds a ratcheting rule from the CEL expression `holds`. An object that already violates the
+/// rule can still be updated, as long as the expression `unchanged` is true.
 ///
-/// The API server's own ratcheting applies only if the whole node with the rule is unchanged. These
-/// rules are on the root, so an invalid stored object could not even be scaled.
+/// The API server's own ratcheting applies only if the whole schema node with the rule is
+/// unchanged. These rules are on the root, so an invalid stored object could otherwise not even be
+/// scaled.
 fn ratcheting(message: &str, field: &str, holds: String, unchanged: String) -> Rule {
     rule(message, field, format!("{holds} || ({unchanged})")).optional_old_self(true)
 }

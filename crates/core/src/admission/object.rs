@@ -56,7 +56,8 @@ pub(super) fn controller_name(object: &Value, kind: Kind) -> Option<&str> {
 /// Returns the role of the `stored` DisaggregatedSet that has the name of `role`, or null.
 pub(super) fn stored_role<'a>(stored: &'a Value, role: &Value) -> &'a Value {
     let roles = raw(stored, "/spec/roles").as_array().into_iter().flatten();
-    // The schema has not limited the roles yet, and each one is looked up.
+    // Search at most `MAX_ROLES` roles to bound the work, because this runs for every role before
+    // the schema has limited their number.
     let found = roles
         .take(MAX_ROLES)
         .find(|stored| stored.get("name") == role.get("name"));
@@ -86,8 +87,8 @@ pub(super) fn decode<T: DeserializeOwned + Default>(
 
 /// Decodes a top-level field of the old object of an update, skipping undecodable values.
 ///
-/// The update that corrects such a value must be allowed, and the other fields must stay
-/// immutable meanwhile.
+/// Skipping them allows the update that corrects such a value, while the other fields are still
+/// checked for immutability.
 pub(super) fn decode_stored<T: DeserializeOwned>(object: &Value, field: &str) -> Option<T> {
     let mut stored = Value::from_iter([(field, without_nulls(object.get(field)?))]);
     let decoded = decode_pruning::<BTreeMap<String, T>>(&mut stored, &mut DecodeErrors::default());

@@ -1,9 +1,9 @@
 //! Mutates a new pod of a LeaderWorkerSet.
 //!
 //! All pods of a StatefulSet or ReplicaSet come from one template, so whatever differs between
-//! groups has to be added at admission. Apart from [`PodRequest::has_disruption_policy`] and
-//! [`PodRequest::avoided_nodes`], only the pod itself is read, so a stale cache cannot affect its
-//! identity.
+//! groups has to be added at admission. Only [`PodRequest::has_disruption_policy`] and
+//! [`PodRequest::avoided_nodes`] come from the cache. Everything else is read from the pod, so a
+//! stale cache cannot give it the wrong group or index.
 
 mod compute_domain;
 mod env;
@@ -40,10 +40,12 @@ pub struct PodRequest<'a> {
     pub namespace: &'a str,
     /// A random number, for Hash group keys and the names of PodGroups and ComputeDomains.
     pub random: u128,
-    /// Whether the LeaderWorkerSet that [`led_lws`] names has a `disruptionPolicy`. False if that
-    /// is not known yet, for which the PodDisruptionBudget compensates.
+    /// Whether the pod is the leader of a LeaderWorkerSet with a `disruptionPolicy`. False if the
+    /// cache lacks that policy yet. The PodDisruptionBudget compensates for leaders that were
+    /// admitted then.
     pub has_disruption_policy: bool,
-    /// The suspects of the LeaderWorkerSet that [`labeled_lws`] names.
+    /// The nodes that the pod should avoid, because groups of its LeaderWorkerSet kept failing
+    /// there.
     pub avoided_nodes: &'a AvoidedNodes,
 }
 
@@ -53,7 +55,7 @@ pub enum Denial {
     /// The object has no `spec`.
     #[error("the pod has no spec")]
     NoSpec,
-    /// A value that the controllers always write is missing.
+    /// A label or annotation that the controllers always write is missing.
     #[error("{kind} {key} is missing on pod {pod:?}")]
     Missing {
         /// `label` or `annotation`.
@@ -138,7 +140,8 @@ pub fn mutate(
     Ok(if patch.is_empty() { None } else { Some(patch) })
 }
 
-/// Makes a pod that has no node yet prefer other nodes to the `avoided` ones.
+/// Adds preferred node affinity against the `avoided` nodes, unless the pod already has a
+/// `nodeName`.
 fn avoid_nodes(pod: &mut SubmittedPod<'_>, avoided: &AvoidedNodes) {
     if !str_at(&pod.json, "/spec/nodeName").is_empty() {
         return;
@@ -151,7 +154,7 @@ fn avoid_nodes(pod: &mut SubmittedPod<'_>, avoided: &AvoidedNodes) {
     }
 }
 
-/// Returns the key of the LeaderWorkerSet if `pod`, in `namespace`, is labeled as its leader.
+/// Returns the key of the pod's LeaderWorkerSet, or `None` if `pod` is not labeled as a leader.
 pub fn led_lws(pod: &Value, namespace: &str) -> Option<ObjectKey> {
     let labels = pod.pointer("/metadata/labels")?;
     if labels.get(label::WORKER_INDEX)? != "0" {
@@ -160,7 +163,8 @@ pub fn led_lws(pod: &Value, namespace: &str) -> Option<ObjectKey> {
     labeled_lws(pod, namespace)
 }
 
-/// Returns the key of the LeaderWorkerSet that the labels of `pod`, in `namespace`, name.
+/// Returns the key of the LeaderWorkerSet in the `name` label of `pod`, or `None` without that
+/// label.
 pub fn labeled_lws(pod: &Value, namespace: &str) -> Option<ObjectKey> {
     let name = pod.pointer("/metadata/labels")?.get(label::NAME)?;
     Some(ObjectKey::new(namespace, name.as_str()?))
@@ -216,15 +220,16 @@ fn name_hash_leader(pod: &mut SubmittedPod<'_>, random: u128) -> String {
             format!("{lws_name}-{}", short_key(&key)).into(),
         );
     }
-    // When the ReplicaSet scales down, it should delete gated leaders before running ones.
+    // Lower the deletion cost, so that a scale-down of the ReplicaSet deletes gated leaders before
+    // running ones.
     if can_be_gated(pod) && pod.get_annotation(annotation::POD_DELETION_COST).is_none() {
         pod.set_annotation(annotation::POD_DELETION_COST, COST_WHILE_GATED.to_owned());
     }
     key
 }
 
-/// Sets the index and subgroup of a worker. It needs no group affinity, because a node selector
-/// ties it to the leader's topology domain.
+/// Sets the index and subgroup of a worker. A worker needs no affinity for its group, because a
+/// node selector ties it to the leader's topology domain.
 fn identify_worker(pod: &mut SubmittedPod<'_>, size: i64) -> Result<(), Denial> {
     let (parent, ordinal) = pod.parent_and_ordinal()?;
     pod.set_label(label::WORKER_INDEX, ordinal.to_string());
@@ -267,8 +272,9 @@ fn add_gate(pod: &mut SubmittedPod<'_>) {
     }
 }
 
-/// Adds the readiness gate through which a PodDisruptionBudget counts a leader as its whole group.
-/// In the pod template, it would restart the groups whenever the policy is added or removed.
+/// Adds the `group-ready` readiness gate, so that a PodDisruptionBudget counts a leader as ready
+/// only if its whole group is ready. The gate is not in the pod template, because adding or
+/// removing the `disruptionPolicy` would then restart the groups.
 fn add_readiness_gate(pod: &mut SubmittedPod<'_>) {
     let condition_type = GROUP_READY.to_owned();
     let gate = json!(PodReadinessGate { condition_type });
@@ -277,7 +283,8 @@ fn add_readiness_gate(pod: &mut SubmittedPod<'_>) {
     }
 }
 
-/// Returns whether the pod has no node. The API server rejects a gated pod that has one.
+/// Returns whether the pod may have a scheduling gate. The API server rejects a gated pod that has
+/// a `nodeName`.
 fn can_be_gated(pod: &SubmittedPod<'_>) -> bool {
     str_at(&pod.json, "/spec/nodeName").is_empty()
 }
@@ -287,8 +294,9 @@ fn needs_subgroup(pod: &SubmittedPod<'_>) -> bool {
     state::has_subgroups(pod) && pod.label(label::SUBGROUP_INDEX).is_none_or(str::is_empty)
 }
 
-/// Returns the group key of a leader that is restored from a backup, which has no owner and a
-/// hostname that matches its group index. Its affinity and its workers refer to that key.
+/// Returns the existing group key if the leader is being restored from a backup. The key must be
+/// kept, because the leader's affinity and its workers refer to it. A restored leader has no owner,
+/// and a hostname that matches its group index.
 fn restored_key(pod: &SubmittedPod<'_>) -> Option<String> {
     let (lws, index) = (pod.label(label::NAME)?, pod.label(label::GROUP_INDEX)?);
     let is_restored = list_at(&pod.json, "/metadata/ownerReferences").is_empty()

@@ -1,14 +1,16 @@
-//! Tells the requests of the controllers from those of other clients.
+//! Distinguishes the requests of the lws controllers from those of other clients.
 
 use lws_api::names::{FIELD_MANAGER, PATCH_FIELD_MANAGER};
 
-/// Replaces a field manager of the controllers in the request of another user.
+/// The field manager that is assumed when another user claims the field manager of an lws
+/// controller.
 const OTHER_CLIENT: &str = "other-client";
 
-/// Returns the field manager that `user` has `named`, unless that would pose as a controller.
+/// Returns the verified field manager of a request: `named`, or `other-client` if a `user` other
+/// than the lws manager poses as an lws controller.
 ///
-/// The user alone is not enough, because a manager outside the cluster can share its credentials
-/// with kubectl.
+/// The user alone does not identify a controller, because a manager outside the cluster can share
+/// its credentials with kubectl.
 pub fn field_manager<'a>(named: &'a str, user: &str, manager_user: &str) -> &'a str {
     if is_controller(named) && !is_manager(user, manager_user) {
         return OTHER_CLIENT;
@@ -16,13 +18,14 @@ pub fn field_manager<'a>(named: &'a str, user: &str, manager_user: &str) -> &'a 
     named
 }
 
-/// Returns whether a [verified](field_manager) field manager is that of a controller.
+/// Returns whether a field manager, already verified by [`field_manager`], is that of an lws
+/// controller.
 pub(super) fn is_controller(field_manager: &str) -> bool {
     [FIELD_MANAGER, PATCH_FIELD_MANAGER].contains(&field_manager)
 }
 
-/// Returns whether `user` is the manager. It accepts every ServiceAccount of the manager's
-/// namespace, because the old replicas can have another one during an upgrade.
+/// Returns whether `user` is the lws manager. Every ServiceAccount of the manager's namespace
+/// counts, because old replicas can use a different one during an upgrade.
 pub fn is_manager(user: &str, manager_user: &str) -> bool {
     match service_account_namespace(manager_user) {
         Some(namespace) => service_account_namespace(user) == Some(namespace),

@@ -1,4 +1,5 @@
-//! Admits a LeaderWorkerSet or DisaggregatedSet: the order of the steps that both kinds share.
+//! Admits a LeaderWorkerSet or DisaggregatedSet, by running the mutation and validation steps in
+//! order.
 
 pub mod compute_domain;
 mod copied_annotations;
@@ -27,17 +28,17 @@ use crate::model::{Capabilities, ErrorList, Kind};
 pub struct MutatedSet {
     /// The set as it is validated and stored.
     pub object: Value,
-    /// The messages for the client.
+    /// The warnings to return to the client.
     pub warnings: Vec<String>,
 }
 
 /// Mutates a set of this `kind` on create (`old` is `None`) or update. Mutating the result again
 /// changes nothing, so the webhook can be reinvoked.
 ///
-/// `field_manager` is the [verified](requester::field_manager) one of the request.
+/// `field_manager` must have been verified by [`requester::field_manager`].
 ///
 /// # Errors
-/// Returns the errors in new or changed overrides.
+/// Fails if the `overrides` annotation is new or changed, and invalid.
 pub fn mutate(
     kind: Kind,
     new: &Value,
@@ -61,13 +62,18 @@ pub fn mutate(
         };
         apply(&mut set, &update.mutate_set());
         if kind == Kind::DisaggregatedSet {
-            apply(&mut set, compute_domain::mark_request(new, old).as_slice());
+            apply(
+                &mut set,
+                compute_domain::add_requested_annotation(new, old).as_slice(),
+            );
         }
     }
-    // The schema could reject a changed spec, which would block the removal of finalizers.
+    // Leave the spec of a terminating set alone. The schema could reject a changed spec, which
+    // would block the removal of finalizers.
     if !is_terminating(new) {
-        // A controller only stores its state or writes a child. It must not be denied for an
-        // annotation that upstream stored, or that a policy adds to its request.
+        // Skip these steps for lws's own controllers, which only store their state or write a
+        // child. They must not be denied for an annotation that upstream stored or that a policy
+        // engine adds.
         if !requester::is_controller(field_manager) {
             warnings.extend(copied_annotations::remove(&mut set, old));
             if let Some(old) = old {
@@ -85,7 +91,8 @@ pub fn mutate(
     })
 }
 
-/// An operation fails only if the set lacks a parent that the schema requires and then reports.
+/// Applies a JSON patch and ignores failure. A patch fails only if the set lacks a required parent
+/// field, which the schema validation then reports.
 fn apply(set: &mut Value, operations: &[PatchOperation]) {
     json_patch::patch(set, operations).ok();
 }

@@ -1,4 +1,5 @@
-//! Finds the [blocked](Pod::is_blocked) pods, which the status of their LeaderWorkerSet reports.
+//! Finds the pods that are [blocked](Pod::is_blocked) from starting, for example by a missing
+//! image. The LeaderWorkerSet's status reports them.
 
 use std::sync::Arc;
 
@@ -8,9 +9,10 @@ use crate::model::numbers::count;
 use crate::model::{Cause, Lws, Pod};
 
 impl Cache {
-    /// Returns the blocked pods of `lws`, by name.
+    /// Returns the pods of `lws` that cannot start or become ready, ordered by name.
     pub(crate) fn blocked_pods(&self, lws: &Lws) -> Vec<Arc<Pod>> {
-        // Once the workers are ready, their leader only waits for the next write of the manager.
+        // Skip a leader whose whole group has ready containers. It only waits for the manager to
+        // set its readiness gate.
         let is_about_to_be_ready = |pod: &Arc<Pod>| {
             pod.awaits_workers()
                 && Some(count(
@@ -24,8 +26,9 @@ impl Cache {
     }
 }
 
-/// Keeps the kubelet's first words for a blocked container while the cause stays the same. They
-/// change with each attempt, and each change would be a status write and an event.
+/// Keeps the kubelet's first message about a container that cannot start, as long as the cause
+/// stays the same. The wording changes with each attempt, and each change would cause a status
+/// write and an event.
 pub(super) fn keep_first_wording(delta: &mut Delta<Pod>) {
     if let (Some(old), Some(new)) = (&delta.old, &mut delta.new)
         && old.blocked_container != new.blocked_container
@@ -39,7 +42,8 @@ pub(super) fn keep_first_wording(delta: &mut Delta<Pod>) {
 }
 
 impl Triggers {
-    /// Triggers the LeaderWorkerSet of a pod that is or was blocked, if its cause has changed.
+    /// Enqueues the pod's LeaderWorkerSet if the pod became blocked or unblocked, or is blocked for
+    /// a new reason.
     pub(super) fn add_for_blocked_pod(&mut self, delta: &Delta<Pod>) {
         let [old, new] = [&delta.old, &delta.new].map(|pod| {
             let blocked = pod.as_deref().filter(|pod| pod.is_blocked());

@@ -24,7 +24,7 @@ pub enum Change<T> {
 }
 
 impl<T> Change<T> {
-    /// Creates a complete list that shares no object with the cache.
+    /// Creates a `Relisted` change from new objects, without reusing any cached copies.
     pub fn relisted(objects: Vec<T>) -> Self {
         Self::Relisted(objects.into_iter().map(Arc::new).collect())
     }
@@ -44,12 +44,13 @@ pub trait Object: PartialEq + Sized {
     fn meta(&self) -> &Meta;
 
     /// Returns the cached version of this object. Only the kinds that use the most memory implement
-    /// it.
+    /// this, and the others return `None`.
     fn cached<'a>(&self, _cache: &'a Cache) -> Option<&'a Arc<Self>> {
         None
     }
 
-    /// Returns the cached copy if it is equal, so that buffering a relist does not double memory.
+    /// Returns the cached copy of this object if it is equal, and otherwise a new `Arc`. This keeps
+    /// a buffered relist from doubling the memory use.
     fn share(self, cache: &Cache) -> Arc<Self> {
         match self.cached(cache) {
             Some(cached) if **cached == self => cached.clone(),
@@ -58,7 +59,8 @@ pub trait Object: PartialEq + Sized {
     }
 }
 
-/// Implements [`Object`]. `in` names the field of the cache that a relist shares objects with.
+/// Implements [`Object`] for a kind. `in` names the field of the cache whose objects a relist
+/// reuses.
 macro_rules! impl_object {
     ($kind:ident $(in $($field:ident).+)?) => {
         impl Object for $kind {
@@ -97,7 +99,7 @@ impl Object for Meta {
     }
 }
 
-/// Objects of one kind.
+/// The cached objects of one kind, by namespace and name.
 pub(super) type Objects<T> = BTreeMap<ObjectKey, Arc<T>>;
 
 /// Iterates over the objects of one namespace.
@@ -153,8 +155,8 @@ impl<T> Delta<T> {
     }
 }
 
-/// Compares `change` with the cached objects. An unchanged object yields no delta, and a new UID
-/// under the same name yields a deletion and an addition.
+/// Compares `change` with the cached objects, and returns one [`Delta`] per changed object. An
+/// object with a new UID under the same name becomes a deletion and an addition.
 pub(super) fn deltas<T: Object>(cached: &Objects<T>, change: Change<T>) -> Vec<Delta<T>> {
     match change {
         Change::Applied(object) => applied(cached, Arc::new(object)),
@@ -174,9 +176,9 @@ fn applied<T: Object>(cached: &Objects<T>, object: Arc<T>) -> Vec<Delta<T>> {
     }
 }
 
-/// Yields an update before the deletion, because only the final state may show why a pod failed. If
-/// the label that names its LeaderWorkerSet was removed, the cached state is used instead: it still
-/// identifies the group.
+/// Returns the deltas for a deleted object: an update to its final state, and then the deletion.
+/// Only the final state may show why a pod failed. If the object has lost its LeaderWorkerSet
+/// label, the cached state is used instead, because it still identifies the group.
 fn deleted<T: Object>(cached: &Objects<T>, object: T) -> Vec<Delta<T>> {
     let old = cached.get(&object.meta().key);
     if let Some(old) = old

@@ -14,13 +14,15 @@ pub(super) struct ComputeDomains {
     is_listed: bool,
     /// Pods by the domain that they refer to.
     pods: Index<ObjectKey>,
-    /// The children of DisaggregatedSets by the domain that their templates claim.
+    /// The LeaderWorkerSets of DisaggregatedSets, by the ComputeDomain that their pod templates
+    /// refer to.
     children: Index<ObjectKey>,
 }
 
 impl Cache {
-    /// Returns whether ComputeDomains have been listed. The other controllers do not wait for that,
-    /// so that a missing CRD or permission affects only the sets that need a domain.
+    /// Returns whether the first list of ComputeDomains has completed. The other controllers start
+    /// without waiting for it, so that a missing CRD or permission affects only the sets that need
+    /// a domain.
     pub fn has_listed_compute_domains(&self) -> bool {
         self.domains.is_listed
     }
@@ -38,7 +40,8 @@ impl Cache {
         self.domains.pods.lookup(domain, &self.pods.objects)
     }
 
-    /// Returns the LeaderWorkerSets whose [slice domain](Lws::slice_domain) this is.
+    /// Returns the LeaderWorkerSets that share `domain` as their [slice's
+    /// ComputeDomain](Lws::slice_domain).
     pub fn children_in_domain<'a>(
         &'a self,
         domain: &ObjectKey,
@@ -48,7 +51,7 @@ impl Cache {
             .lookup(domain, &self.leader_worker_sets)
     }
 
-    /// Applies a change of ComputeDomains.
+    /// Applies a ComputeDomain watch event or list, and returns the keys to reconcile.
     pub fn apply_compute_domains(&mut self, change: Change<ComputeDomain>) -> Triggers {
         self.record_latest_version(Kind::ComputeDomain, &change);
         let is_first_list = !self.domains.is_listed && matches!(change, Change::Relisted(_));
@@ -77,7 +80,7 @@ impl Cache {
             .chain(self.domains.children.values())
     }
 
-    /// Triggers a domain, and the LeaderWorkerSets of the leaders that wait for it.
+    /// Enqueues a ComputeDomain, and the LeaderWorkerSets whose gated leaders wait for it.
     fn trigger_for_domain(&self, key: &ObjectKey, triggers: &mut Triggers) {
         triggers.domains.insert(key.clone());
         for pod in self.pods_in_domain(key) {
@@ -85,7 +88,8 @@ impl Cache {
                 triggers.lws.extend(pod.meta.lws_key());
             }
         }
-        // A leader without GPUs has no claim, but waits for the domain of its workers.
+        // Also enqueue the sets whose templates use the domain. A leader without GPUs does not
+        // refer to the domain itself, but still waits for it on behalf of its workers.
         for child in self.domains.children.get(key) {
             if self.pods.gated.get(child).next().is_some() {
                 triggers.lws.insert(child.clone());
@@ -93,7 +97,8 @@ impl Cache {
         }
     }
 
-    /// Indexes a pod, and triggers its domain unless only the pod's readiness or the like changed.
+    /// Updates the index of pods by ComputeDomain. Enqueues the pod's domain if the pod was added,
+    /// deleted or terminated, or if its labels or owner changed.
     pub(super) fn index_domain_pod(&mut self, delta: &Delta<Pod>, triggers: &mut Triggers) {
         let affects_domain = delta.changes(|pod| (&pod.compute_domain, pod.is_terminal()))
             || delta.changes(|pod| (&pod.meta.labels, &pod.meta.controller_ref));
@@ -109,7 +114,8 @@ impl Cache {
         }
     }
 
-    /// Indexes a LeaderWorkerSet, and triggers the domains that may have been waiting for it.
+    /// Updates the index of LeaderWorkerSets by ComputeDomain, and enqueues the domains that this
+    /// set needs.
     pub(super) fn index_domain_lws(&mut self, delta: &Delta<Lws>, triggers: &mut Triggers) {
         for (lws, edit) in delta.edits() {
             if let Some(name) = lws.slice_domain() {

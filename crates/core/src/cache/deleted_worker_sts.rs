@@ -14,8 +14,8 @@ use crate::model::{Kind, StatefulSet, Uid};
 pub struct WorkerStsDeletions {
     /// The number of deletions.
     pub count: u32,
-    /// The last creation time. The first comes from the API server's clock and later ones from the
-    /// manager's, so they may be skewed.
+    /// When the StatefulSet was last created. The first value comes from the API server's clock and
+    /// later ones from the manager's, so they may be skewed.
     pub created: Option<Timestamp>,
 }
 
@@ -25,7 +25,8 @@ impl Cache {
         self.worker_sts_deletions.get(leader)
     }
 
-    /// Counts the deletion of a StatefulSet, unless it belonged to an earlier pod of the same name.
+    /// Counts the deletion of a worker StatefulSet, unless it belonged to an earlier leader pod of
+    /// the same name.
     pub(super) fn record_worker_sts_deletion(&mut self, sts: &StatefulSet) {
         if let Some(owner) = sts.meta.controller_of_kind(Kind::Pod)
             && let Some(leader) = self.pod(&sts.key().sibling(&owner.name))

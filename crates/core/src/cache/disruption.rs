@@ -1,4 +1,4 @@
-//! The state behind `disruptionPolicy`: PodDisruptionBudgets, and the groups that were evicted.
+//! Caches what `disruptionPolicy` needs: the PodDisruptionBudgets, and the names of evicted pods.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,8 +13,8 @@ use crate::model::{EVICTED, Kind, Lws, Node, ObjectKey, Pdb, Pod, Uid};
 pub(super) struct Disruptions {
     pub pdbs: Objects<Pdb>,
     by_controller: Index<Uid>,
-    /// The pod names whose previous pod was an evicted leader or left a cordoned node, by
-    /// LeaderWorkerSet. Only `groupIdentity: Ordinal` reuses these names.
+    /// By LeaderWorkerSet, the names of deleted pods that a drain may still try to evict: evicted
+    /// leaders, and pods of cordoned nodes. Only `groupIdentity: Ordinal` reuses these names.
     evicted: BTreeMap<ObjectKey, BTreeSet<Arc<str>>>,
 }
 
@@ -30,8 +30,8 @@ impl Cache {
         keys.filter_map(|key| self.disruptions.pdbs.get(key))
     }
 
-    /// Returns whether `lws` or its DisaggregatedSet role has a disruption policy. A child
-    /// receives a new policy only after its role does.
+    /// Returns whether `lws`, or its role in a DisaggregatedSet, has a `disruptionPolicy`. The role
+    /// is checked too, because a new policy reaches the LeaderWorkerSet a moment later.
     pub fn has_disruption_policy(&self, lws: &Lws) -> bool {
         let ds = lws
             .meta
@@ -41,14 +41,14 @@ impl Cache {
             || ds.is_some_and(|ds| ds.disruption_policy_of(lws).is_some())
     }
 
-    /// Returns whether a client may still be trying to evict the previous pod with the name of
-    /// `pod`, because that was an evicted leader or was deleted from a cordoned node.
+    /// Returns whether `pod` has the name of an earlier pod that a drain may still be trying to
+    /// evict. That earlier pod was an evicted leader, or was deleted from a cordoned node.
     pub fn replaces_evicted_pod(&self, lws: &Lws, pod: &Pod) -> bool {
         let evicted = self.disruptions.evicted.get(lws.key());
         evicted.is_some_and(|names| names.contains(&pod.key().name))
     }
 
-    /// Applies a change of PodDisruptionBudgets.
+    /// Applies a PodDisruptionBudget watch event or list, and returns the keys to reconcile.
     pub fn apply_pdbs(&mut self, change: Change<Pdb>) -> Triggers {
         self.record_latest_version(Kind::PodDisruptionBudget, &change);
         let mut triggers = Triggers::default();
@@ -65,8 +65,8 @@ impl Cache {
                 namespaces.insert(pdb.meta.key.namespace.clone());
             }
         }
-        // A PodDisruptionBudget can select the pods of any LeaderWorkerSet in its namespace, or
-        // have the name that the controller needs for its own.
+        // Enqueue every set in the namespace that has a `disruptionPolicy`. Any PodDisruptionBudget
+        // can select a set's pods, or take the name that the set needs for its own budget.
         for lws in namespaces
             .iter()
             .flat_map(|name| in_namespace(&self.leader_worker_sets, name))
@@ -79,7 +79,8 @@ impl Cache {
         triggers
     }
 
-    /// Triggers the owner of the budget that counts a pod, if the pod counts differently now.
+    /// Enqueues the set that maintains a pod's PodDisruptionBudget, if the change can affect
+    /// whether the pod counts as healthy.
     pub(super) fn trigger_for_budget(&self, delta: &Delta<Pod>, triggers: &mut Triggers) {
         if let (Some(old), Some(new)) = (&delta.old, &delta.new)
             && old.is_running_and_ready() == new.is_running_and_ready()
@@ -96,8 +97,10 @@ impl Cache {
         }
     }
 
-    /// Triggers the owners of the budgets that count the pods of a node, if it was cordoned or
-    /// uncordoned. A budget can [release](crate::policies::disruption::stranded) such pods.
+    /// If a node was cordoned or uncordoned, enqueues the sets that maintain the
+    /// PodDisruptionBudgets of its pods. A set may have to
+    /// [exclude](crate::policies::disruption::stranded) such pods from its budget so that the drain
+    /// can finish.
     pub(super) fn trigger_for_cordon(&self, delta: &Delta<Node>, triggers: &mut Triggers) {
         let is_cordoned = |node: &Option<Arc<Node>>| node.as_ref().is_some_and(|it| it.is_cordoned);
         if is_cordoned(&delta.old) == is_cordoned(&delta.new) {
@@ -105,7 +108,9 @@ impl Cache {
         }
         for node in delta.versions().take(1) {
             for pod in self.pods_on(&node.meta.key.name) {
-                // The pod's own role need not have a policy to keep its slice in place.
+                // Enqueue the DisaggregatedSet even if this pod's role has no `disruptionPolicy`.
+                // The pod can still tie its slice to a topology domain, which affects the other
+                // roles' budgets.
                 triggers.ds.extend(pod.meta.ds_key());
                 self.trigger_budget_owner(pod, triggers);
             }
@@ -122,8 +127,9 @@ impl Cache {
         }
     }
 
-    /// Records whether a deleted pod with `groupIdentity: Ordinal` may be the target of a drain.
-    /// Its group need not have been evicted: it can be recreated while the drain waits.
+    /// Remembers the name of a deleted Ordinal pod if a drain may still be trying to evict it. This
+    /// includes any pod on a cordoned node, because its group can be recreated while the drain
+    /// waits.
     pub(super) fn record_eviction(&mut self, delta: &Delta<Pod>) {
         if let Some(pod) = delta.deletion()
             && !pod.is_hash()
@@ -143,7 +149,7 @@ impl Cache {
         }
     }
 
-    /// Drops the evictions of a deleted LeaderWorkerSet.
+    /// Forgets the evicted pods of a deleted LeaderWorkerSet.
     pub(super) fn forget_evictions(&mut self, delta: &Delta<Lws>) {
         if let Some(lws) = delta.deletion() {
             self.disruptions.evicted.remove(lws.key());

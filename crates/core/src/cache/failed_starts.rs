@@ -1,7 +1,8 @@
-//! Finds the [`FailureLog`] of a set, and remembers rejected pods until that log stores them.
+//! Finds a set's log of node failures ([`FailureLog`]), and remembers the pods that a kubelet
+//! rejected until the set's status stores them.
 //!
-//! A StatefulSet or ReplicaSet replaces a pod as soon as the kubelet has rejected it, usually
-//! before any reconcile. Counting the rejection here lets admission steer that very replacement.
+//! A StatefulSet or ReplicaSet replaces a rejected pod at once, usually before any reconcile.
+//! Counting the rejection here lets the pod webhook steer that replacement away from the node.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,17 +14,20 @@ use super::{Cache, TOMBSTONE_TTL, Triggers};
 use crate::model::state::failure_log::{FailureLog, failed_start_of, missed_deadline};
 use crate::model::{Ds, KUEUE_TIMEOUT, Kind, Lws, Pod, Uid, state};
 
-/// The rejections that the status of one keeper lacks.
+/// The failed starts that are not yet stored in the status of a LeaderWorkerSet or
+/// DisaggregatedSet.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub(super) struct UnstoredFailures {
     by_pod: BTreeMap<String, NodeFailure>,
-    /// The time at which [`Cache::expire_unstored_failures`] first found these.
+    /// When [`Cache::expire_unstored_failures`] first saw these failures. Their expiry counts from
+    /// then.
     ttl_start: Option<Duration>,
 }
 
 impl Cache {
-    /// Returns the log that applies to the pods of `lws`, unless its keeper has no `avoidNodes` or
-    /// is not cached.
+    /// Returns the log of node failures for the pods of `lws`. If a DisaggregatedSet controls
+    /// `lws`, that set keeps the log. Returns `None` if the set has no `avoidNodes` or is not
+    /// cached.
     pub fn failure_log_for(&self, lws: &Lws) -> Option<FailureLog> {
         let log = match lws.meta.controller_of_kind(Kind::DisaggregatedSet) {
             Some(_) => FailureLog::of_ds(self.controlling_ds(lws)?),
@@ -35,9 +39,10 @@ impl Cache {
         Some(self.with_unstored_failures(log))
     }
 
-    /// Returns the logs of a namespace that are not empty.
+    /// Returns the non-empty logs of node failures of all sets in a namespace.
     pub(crate) fn failure_logs_in(&self, namespace: &str) -> Vec<FailureLog> {
-        // The policy of an undecodable set is unknown, so its log is left as it is.
+        // Skip a set whose spec cannot be decoded. Its `avoidNodes` policy is unknown, so its log
+        // must not be changed.
         let of_lws = self
             .leader_worker_sets_in(namespace)
             .filter(|lws| !lws.unsupported.is_undecodable())
@@ -52,7 +57,7 @@ impl Cache {
             .collect()
     }
 
-    /// Adds the rejections that are not stored yet.
+    /// Adds to `log` the failed starts that are not yet stored in the set's status.
     fn with_unstored_failures(&self, mut log: FailureLog) -> FailureLog {
         if let Some(unstored) = self.unstored_failures.get(&log.uid) {
             log.failures.extend(unstored.by_pod.clone());
@@ -60,8 +65,8 @@ impl Cache {
         log
     }
 
-    /// Counts a pod that has just been [rejected](Pod::is_rejected), or whose group Kueue is about
-    /// to delete because it has not become ready.
+    /// Records a failed start if a kubelet has just [rejected](Pod::is_rejected) the pod, or if
+    /// Kueue is about to delete its group for not becoming ready.
     pub(super) fn track_failed_start(&mut self, delta: &Delta<Pod>, triggers: &mut Triggers) {
         let has_failed = |pod: &Pod| pod.is_rejected || &*pod.reason == KUEUE_TIMEOUT;
         if let Some(pod) = &delta.new
@@ -73,8 +78,9 @@ impl Cache {
         }
     }
 
-    /// Enqueues the log of a pod that has become ready, because its group may now clear its nodes.
-    /// The status of a Hash set can show that before the pods in the cache do.
+    /// Enqueues the capacity controller when a pod becomes ready and its set has node failures,
+    /// because a successful start can clear them. The set's status is not a sufficient trigger:
+    /// with Hash identity, it can change before the cached pods do.
     // Test: `pod_that_becomes_ready_enqueues_a_log_with_failures`.
     pub(super) fn trigger_for_good_start(&self, delta: &Delta<Pod>, triggers: &mut Triggers) {
         if let Some(pod) = &delta.new
@@ -87,9 +93,11 @@ impl Cache {
         }
     }
 
-    /// Applies the change of a LeaderWorkerSet to the unstored failures.
+    /// Updates the node failures that are not yet stored after a LeaderWorkerSet changed. Enqueues
+    /// the capacity controller if the set has node failures.
     pub(super) fn track_lws_failures(&mut self, delta: &Delta<Lws>, triggers: &mut Triggers) {
-        // The status of a child tells which of the revisions in its parent's log have worked.
+        // Also enqueue if the parent DisaggregatedSet keeps the log. This status tells which of the
+        // revisions in that log have been available.
         if let Some(new) = &delta.new
             && (!FailureLog::of_lws(new).is_empty()
                 || self.failure_log_for(new).is_some_and(|log| !log.is_empty()))
@@ -104,7 +112,8 @@ impl Cache {
         }
     }
 
-    /// Applies the change of a DisaggregatedSet to the unstored failures.
+    /// Updates the node failures that are not yet stored after a DisaggregatedSet changed. Enqueues
+    /// the capacity controller if the set has node failures.
     pub(super) fn track_ds_failures(&mut self, delta: &Delta<Ds>, triggers: &mut Triggers) {
         if let Some(new) = &delta.new
             && !FailureLog::of_ds(new).is_empty()
@@ -124,8 +133,8 @@ impl Cache {
         }
     }
 
-    /// Removes the failures that a standby has kept for longer than a failover takes. Its watch may
-    /// have skipped the status that stored them.
+    /// On a standby manager, forgets unstored node failures that are older than a failover takes.
+    /// Its watch may have skipped the status update that stored them.
     pub(super) fn expire_unstored_failures(&mut self, now: Duration) {
         self.unstored_failures.retain(|_, unstored| {
             let start = *unstored.ttl_start.get_or_insert(now);
@@ -133,7 +142,8 @@ impl Cache {
         });
     }
 
-    /// Counts the rejected pods that were cached before their set, as when a manager starts.
+    /// Records the rejected pods that were cached before their LeaderWorkerSet, which happens when
+    /// a manager starts.
     fn count_existing_rejections(&mut self, lws: &Lws, triggers: &mut Triggers) {
         if lws.spec.avoid_nodes().is_none() {
             return;
@@ -167,13 +177,14 @@ impl Cache {
         triggers.add_capacity(lws.key());
     }
 
-    /// Returns the failure and its key. Kueue marks every pod of a group, which is only one
-    /// failure.
+    /// Returns the failed start of `pod`, and the UID under which to log it. A Kueue timeout uses
+    /// the leader's UID, because Kueue marks every pod of the group for a single failure.
     // Test: `timeout_of_kueue_is_one_missed_deadline_of_the_whole_group`.
     fn failed_start(&self, lws: &Lws, pod: &Pod) -> Option<(String, NodeFailure)> {
         if pod.is_rejected {
-            // After a reboot, a healthy kubelet rejects its old GPU pods until the device plugin
-            // has registered. Test: `reboot_under_serving_groups_makes_no_suspect`.
+            // Count a rejection only while the group is starting. After a reboot, even a healthy
+            // kubelet rejects its old GPU pods until the device plugin has registered.
+            // Test: `node_reboot_under_serving_groups_counts_no_failure`.
             if pod.meta.is_terminating() || !self.is_in_starting_group(pod) {
                 return None;
             }
@@ -187,8 +198,8 @@ impl Cache {
         Some((group.leader.meta.uid.to_string(), failure))
     }
 
-    /// Returns whether the group of `pod` has never been ready. Only its own leader can tell, and
-    /// not a replacement with the same name.
+    /// Returns whether the group of `pod` has never been ready. Returns false if the pod's own
+    /// leader is gone, because a replacement leader with the same name cannot tell.
     fn is_in_starting_group(&self, pod: &Pod) -> bool {
         let Some(leader) = self.leader_of(pod) else {
             return false;
@@ -198,7 +209,8 @@ impl Cache {
         (pod.is_leader() || is_its_worker) && !state::was_ready(&leader.meta)
     }
 
-    /// Forgets the failures that `keeper` has stored, or all of them if it has no policy any more.
+    /// Forgets the cached node failures that the set with the UID `keeper` has now stored in its
+    /// status. Forgets all of them if the set no longer has `avoidNodes`.
     fn forget_stored(&mut self, keeper: &Uid, read: impl FnOnce() -> FailureLog) {
         let Some(unstored) = self.unstored_failures.get_mut(keeper) else {
             return;

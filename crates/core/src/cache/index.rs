@@ -15,9 +15,9 @@ pub(super) enum Edit {
 /// A sorted set of keys with reference counts, because several pods can add the key of the same
 /// group.
 ///
-/// The cache has several of these sets per group, and most hold only a few keys. A `BTreeSet` would
-/// allocate room for 11 keys in each. A relist adds and removes keys in name order, which a deque
-/// does without shifting.
+/// It uses a deque to save memory. The cache has several of these sets per group, most with only a
+/// few keys, and a `BTreeSet` would allocate space for 11 in each. A relist adds and removes keys
+/// in name order, which a deque does without shifting.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct KeySet(VecDeque<(ObjectKey, usize)>);
 
@@ -28,7 +28,7 @@ impl KeySet {
         match (edit, entry) {
             (Edit::Add, Some((_, count))) => *count += 1,
             (Edit::Add, None) => {
-                // The default initial capacity is 4.
+                // Allocate for 2 keys instead of the default 4, to save memory.
                 if self.0.is_empty() {
                     self.0.reserve_exact(2);
                 }

@@ -14,9 +14,9 @@ use crate::model::{Lws, Node, NodeState, ObjectKey, Pod};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LostNodes {
     states: BTreeMap<Arc<str>, NodeState>,
-    /// For deleted nodes that still have pods, the time since which they are lost. No object
-    /// records it, so the next manager starts from its own first observation. Kubernetes removes
-    /// those pods within about a minute in any case.
+    /// For each deleted Node that still has pods, the time since which it is lost. No object stores
+    /// this time, so a new manager counts from its own first observation. Kubernetes removes those
+    /// pods within about a minute anyway.
     deleted_since: BTreeMap<Arc<str>, Timestamp>,
     /// The time since which at least half of the cluster's nodes are ready, or `None` while most
     /// nodes are lost.
@@ -42,7 +42,8 @@ impl LostNodes {
         }
     }
 
-    /// Returns the deleted nodes that [`Cache::record_node_deletion`] has yet to give a time.
+    /// Returns the deleted Nodes whose deletion time [`Cache::record_node_deletion`] has not
+    /// recorded yet.
     pub fn unrecorded_deletions(&self) -> Vec<Arc<str>> {
         let mut nodes = Vec::new();
         for (name, state) in &self.states {
@@ -55,12 +56,12 @@ impl LostNodes {
 }
 
 impl Cache {
-    /// Returns the state of the node of `pod` if that node is [lost](LostNodes).
+    /// Returns the state of the pod's node if that node is not ready or was deleted.
     pub(crate) fn lost_node_of(&self, pod: &Pod) -> Option<NodeState> {
         if !pod.is_bound() {
             return None;
         }
-        // An empty list of nodes is no evidence that any was deleted.
+        // If no Nodes are cached at all, do not conclude that this one was deleted.
         self.state_if_lost(&pod.node)
             .filter(|_| !self.nodes.is_empty())
     }
@@ -73,14 +74,14 @@ impl Cache {
         }
     }
 
-    /// Returns whether the node of `pod` is cordoned or deleted, which is how a drain ends on a
-    /// cloud.
+    /// Returns whether the pod's node is cordoned or deleted. A deleted node counts, because cloud
+    /// providers delete a node after draining it.
     pub(crate) fn is_on_drained_node(&self, pod: &Pod) -> bool {
         self.node(&pod.node).is_some_and(|node| node.is_cordoned)
             || self.lost_node_of(pod) == Some(NodeState::Deleted)
     }
 
-    /// Returns the lost nodes among those of `pods`.
+    /// Returns the nodes of `pods` that are not ready or were deleted.
     pub fn lost_nodes<'a>(&self, pods: impl Iterator<Item = &'a Arc<Pod>>) -> LostNodes {
         let states: BTreeMap<Arc<str>, NodeState> = pods
             .filter_map(|pod| Some((Arc::from(&*pod.node), self.lost_node_of(pod)?)))
@@ -98,12 +99,12 @@ impl Cache {
         }
     }
 
-    /// Returns the pods of a LeaderWorkerSet whose node is lost.
+    /// Returns the pods of a LeaderWorkerSet whose node is not ready or was deleted.
     pub fn pods_on_lost_nodes<'a>(
         &'a self,
         lws_key: &'a ObjectKey,
     ) -> impl Iterator<Item = &'a Arc<Pod>> {
-        // Usually no node is lost, and visiting every pod in each reconcile would be wasted.
+        // Skip the scan of all pods in the usual case that no node is lost.
         let pods: Vec<_> = if self.has_lost_nodes() {
             self.pods_of(lws_key)
                 .filter(|pod| self.lost_node_of(pod).is_some())
@@ -118,7 +119,7 @@ impl Cache {
         !self.nodes.is_empty() && !self.lost_nodes.states.is_empty()
     }
 
-    /// Updates the entry of a node among the lost ones, after a change of the Node or of its pods.
+    /// Adds a node to the index of lost nodes or removes it, after the Node or its pods changed.
     fn index_node(&mut self, name: &str) {
         let has_pods = self.pods_on(name).next().is_some();
         match self.state_if_lost(name) {
@@ -131,8 +132,9 @@ impl Cache {
         }
     }
 
-    /// Returns the time from which a pod of `lws` is of no use, and keeps its name from a
-    /// replacement: its node is lost, or it is [stuck](Self::stuck_at) and overdue.
+    /// Returns the time from which `pod` counts as blocking its replacement, which needs the same
+    /// name. That is `afterSeconds` after its node was lost, or else when it is [stuck
+    /// terminating](Self::stuck_at) past its grace period.
     pub(crate) fn blocks_replacement_at(&self, lws: &Lws, pod: &Pod) -> Option<Timestamp> {
         let Some(node) = self.lost_node_of(pod) else {
             return Some(self.stuck_at(pod)?.max(pod.overdue_at()?));
@@ -160,7 +162,8 @@ impl Cache {
         self.nodes.values()
     }
 
-    /// Records the time at which a reconcile first found a node deleted. The cache has no clock.
+    /// Records when a reconcile first noticed that a Node was deleted. The caller passes the time,
+    /// because the cache has no clock.
     pub fn record_node_deletion(&mut self, name: &Arc<str>, at: Timestamp) {
         if self.node(name).is_none() {
             let deleted_since = &mut self.lost_nodes.deleted_since;
@@ -168,7 +171,7 @@ impl Cache {
         }
     }
 
-    /// Applies a change of Nodes.
+    /// Applies a Node watch event or list, and returns the keys to reconcile.
     pub fn apply_nodes(&mut self, change: Change<Node>) -> Triggers {
         let mut triggers = Triggers::default();
         let (mut has_transition, mut affects_lost_pods) = (false, false);
@@ -189,7 +192,8 @@ impl Cache {
             self.update_cluster_stability();
             self.forget_vacated_nodes();
         }
-        // Whether a group leaves its lost node depends on the other nodes.
+        // Enqueue all groups on lost nodes. They are recreated only if other nodes can run them, so
+        // a change to any node can matter.
         if affects_lost_pods {
             for node in self.lost_nodes.states.keys() {
                 for pod in self.pods_on(node) {
@@ -207,7 +211,8 @@ impl Cache {
         let previous = self.lost_nodes.states.remove(name);
         let was_lost = previous.is_some();
         self.lost_nodes.deleted_since.remove(name);
-        // A cloud provider deletes a Node some time after it became unreachable.
+        // If the deleted Node was already lost, keep that earlier time. A cloud provider deletes a
+        // Node only some time after it became unreachable.
         if delta.new.is_none()
             && let Some(since) = previous.and_then(NodeState::lost_since)
         {
@@ -228,10 +233,10 @@ impl Cache {
         self.lost_nodes.deleted_since = deleted_since;
     }
 
-    /// Recomputes [`LostNodes::cluster_stable_since`].
+    /// Recomputes the time since which at least half of the nodes have been ready.
     ///
-    /// The time is derived from the Nodes, so it survives a restart of the manager. Of 5 nodes, 3
-    /// must be ready, so it is the third earliest of the times at which they became ready.
+    /// The time is derived from the Nodes, so it survives a restart of the manager. For example,
+    /// with 5 nodes, it is the time at which the third of the ready nodes became ready.
     fn update_cluster_stability(&mut self) {
         let mut ready: Vec<_> = self
             .nodes
@@ -250,7 +255,8 @@ impl Cache {
     /// Enqueues the group and LeaderWorkerSet of a pod on a lost node.
     pub(super) fn track_lost_pod(&mut self, delta: &Delta<Pod>, triggers: &mut Triggers) {
         for pod in delta.versions() {
-            // A deleted node is listed only while it has pods.
+            // Update the index of lost nodes, because it lists a deleted Node only while that node
+            // has pods.
             if pod.is_bound() && self.node(&pod.node).is_none() {
                 self.index_node(&pod.node);
             }

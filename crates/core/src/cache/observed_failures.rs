@@ -1,5 +1,5 @@
-//! Keeps the latest group failures of each LeaderWorkerSet, whose next status write includes them.
-//! Writing them from each group would delay a mass recovery with conflicts.
+//! Keeps the latest group failures of each LeaderWorkerSet in memory until its next status write.
+//! If each group wrote the status itself, write conflicts would slow the recovery of many groups.
 
 use lws_api::failure::RecentFailure;
 
@@ -15,12 +15,14 @@ impl Cache {
             .map_or(&[], Vec::as_slice)
     }
 
-    /// Adds a failure, and triggers the LeaderWorkerSet if it is new.
+    /// Remembers a group failure for `status.recentFailures`, and enqueues the LeaderWorkerSet if
+    /// the failure is new.
     pub(crate) fn record_failure(&mut self, lws: &Lws, failure: &RecentFailure) -> Triggers {
         let mut triggers = Triggers::default();
         let known = self.observed_failures(lws);
         let merged = recent_failures::merge(known, std::slice::from_ref(failure));
-        // Nothing would remove the entry of a set that was deleted during the reconcile.
+        // Store nothing for a set that was deleted during the reconcile, because the entry would
+        // never be removed.
         let exists = self
             .lws(lws.key())
             .is_some_and(|cached| cached.meta.uid == lws.meta.uid);

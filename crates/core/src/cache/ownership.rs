@@ -1,5 +1,5 @@
-//! Indexes the objects whose owner references the controllers maintain: PersistentVolumeClaims and
-//! orphans, which have no controller reference.
+//! Indexes the objects whose owner references the controllers maintain: PersistentVolumeClaims, and
+//! orphans (objects without a controller reference).
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use super::{Cache, Triggers, controller_uid, replace, update_index};
 use crate::model::{Kind, Meta, ObjectKey, StatefulSet, VolumeClaim};
 
 impl Cache {
-    /// Returns the claims labeled with the name of a LeaderWorkerSet.
+    /// Returns the PersistentVolumeClaims labeled with the name of a LeaderWorkerSet.
     pub fn claims_of<'a>(
         &'a self,
         lws_key: &ObjectKey,
@@ -17,7 +17,7 @@ impl Cache {
         self.claims_by_lws.lookup(lws_key, &self.claims)
     }
 
-    /// Returns the claims labeled with the name of a DisaggregatedSet.
+    /// Returns the PersistentVolumeClaims labeled with the name of a DisaggregatedSet.
     pub fn disaggregated_claims<'a>(
         &'a self,
         ds: &ObjectKey,
@@ -25,8 +25,8 @@ impl Cache {
         self.claims_by_ds.lookup(ds, &self.claims)
     }
 
-    /// Enqueues the LeaderWorkerSets that have claims if the spec of their DisaggregatedSet
-    /// changed, because the claims follow the retention policy in that spec.
+    /// When the spec of a DisaggregatedSet changes, enqueues its LeaderWorkerSets that have
+    /// PersistentVolumeClaims, because that spec contains their retention policy.
     pub(super) fn trigger_claim_owners(&self, triggers: &mut Triggers) {
         for ds in &triggers.ds_spec_changed {
             for lws in self.children_of(ds) {
@@ -37,7 +37,7 @@ impl Cache {
         }
     }
 
-    /// Returns whether deleting the StatefulSet could delete a claim.
+    /// Returns whether deleting the StatefulSet could also delete a PersistentVolumeClaim.
     pub fn endangers_claims(&self, sts: &StatefulSet) -> bool {
         let mut owned = self
             .claims_by_controller
@@ -58,7 +58,7 @@ impl Cache {
         self.orphans.get(&(lws_key.clone(), kind))
     }
 
-    /// Applies a change of PersistentVolumeClaims.
+    /// Applies a PersistentVolumeClaim watch event or list, and returns the keys to reconcile.
     pub fn apply_claims(&mut self, change: Change<VolumeClaim>) -> Triggers {
         self.record_latest_version(Kind::PersistentVolumeClaim, &change);
         let mut triggers = Triggers::default();

@@ -1,4 +1,5 @@
-//! Pod indexes, and the tombstones of deleted workers and failed leaders.
+//! Indexes pods, and keeps a tombstone (the last observed state) of each deleted worker and failed
+//! leader.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,39 +14,41 @@ use crate::model::identity::parse_ordinal;
 use crate::model::membership::worker_ordinal_of;
 use crate::model::{ControllerRef, FOREGROUND_FINALIZER, ObjectKey, Pod, Uid, state};
 
-/// The time for which a standby manager keeps a tombstone. It must outlast a leader election.
+/// How long a standby manager remembers a deleted pod. This must be longer than a leader election.
 pub const TOMBSTONE_TTL: Duration = Duration::from_secs(60);
 
-/// The limit on the tombstones of a group. No quota counts deleted pods, so a tenant could
-/// otherwise accumulate them in a group whose reconcile keeps failing.
+/// The maximum number of deleted pods that are remembered per group. Without a limit, a tenant
+/// could fill the manager's memory through a group whose reconcile keeps failing.
 pub(super) const MAX_TOMBSTONES: usize = 256;
 
-/// The longest name of a pod. An annotation can have 256 KiB, which indexes and queues would copy.
+/// The maximum length of a pod name. A longer `leader-name` annotation is ignored, because it could
+/// be 256 KiB and would be copied into indexes and queues.
 const MAX_NAME_LENGTH: usize = 253;
 
-/// The record of a deleted worker pod.
+/// The last state of a deleted worker pod, kept so that a reconcile can detect the deletion.
 ///
 /// A StatefulSet can replace a worker before its group is reconciled. If `llm-0-1` is deleted and
 /// recreated between two reconciles, both find a complete group, and only the tombstone shows the
-/// failure. It is kept until a reconcile has handled it, or until the leader pod starts
+/// failure. The tombstone is kept until a reconcile has handled it, or until the leader starts
 /// terminating, which recreates the group anyway.
 ///
-/// An Ordinal leader that has failed before its deletion leaves one too, for its replacement
-/// to find.
+/// With Ordinal identity, a leader that failed before its deletion also leaves a tombstone, so that
+/// the failure can be applied to its replacement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tombstone {
     /// The last observed state of the pod.
     pub pod: Arc<Pod>,
     /// The leader pod that controlled the worker's StatefulSet, if that StatefulSet was observed.
     pub sts_owner: Option<ControllerRef>,
-    /// The number of [rejected](Pod::is_rejected) pods in a row that had this name, as far as
-    /// their tombstones were kept.
+    /// How many consecutive pods with this name a kubelet has [rejected](Pod::is_rejected). The
+    /// count restarts when the tombstone is removed.
     pub rejections: u32,
-    /// The time at which `Cache::expire_tombstones` first found the tombstone.
+    /// When `Cache::expire_tombstones` first saw this tombstone. Its expiry counts from then.
     ttl_start: Option<Duration>,
 }
 
-/// The cached members of one group. Its key is that of its leader pod, which need not exist.
+/// The cached pods of one group. The group's key is the name of its leader pod, even if that pod
+/// does not exist.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct CachedGroup {
     has_leader: bool,
@@ -60,8 +63,8 @@ impl CachedGroup {
         self.workers.iter().filter_map(|key| cache.pod(key))
     }
 
-    /// Iterates over the unhandled tombstones, ordered by pod name. One of them can be that of the
-    /// previous leader, and then the group may have no pod at all.
+    /// Iterates over the deleted pods that no reconcile has handled yet, ordered by name. They can
+    /// include the previous leader, and the group may then have no existing pods.
     pub fn tombstones(&self) -> impl Iterator<Item = &Tombstone> {
         self.tombstones.values()
     }
@@ -71,8 +74,8 @@ impl CachedGroup {
     }
 }
 
-/// Returns the key of a pod's group. A worker without a leader name forms a group of its own, so
-/// that a reconcile reports it.
+/// Returns the key of a pod's group, which is the name of its leader. A worker whose leader is
+/// unknown gets its own key, so that a reconcile reports the problem.
 pub(super) fn group_of(pod: &Pod) -> ObjectKey {
     if pod.is_leader() {
         return pod.key().clone();
@@ -120,14 +123,14 @@ pub(super) struct Pods {
     pub(super) groups_by_lws: Index<ObjectKey>,
     /// Groups whose leader has the `group-replacement` scheduling gate, by LeaderWorkerSet.
     pub(super) gated: Index<ObjectKey>,
-    /// Groups in restart backoff, by LeaderWorkerSet.
+    /// Groups that wait for their `restartBackoff`, by LeaderWorkerSet.
     pub(super) in_backoff: Index<ObjectKey>,
-    /// *Retained* groups, by LeaderWorkerSet: they are [exhausted](Pod::is_exhausted), and a
-    /// finalizer keeps one of their pods.
+    /// *Retained* groups, by LeaderWorkerSet. These groups [may not restart
+    /// again](Pod::is_exhausted), and a finalizer keeps at least one of their pods.
     pub(super) retained: Index<ObjectKey>,
     /// Groups with an [unschedulable](Pod::is_unschedulable) pod, by LeaderWorkerSet.
     pub(super) unschedulable: Index<ObjectKey>,
-    /// [Blocked](Pod::is_blocked) pods, by LeaderWorkerSet.
+    /// Pods that are [blocked](Pod::is_blocked) from starting, by LeaderWorkerSet.
     pub(super) blocked: Index<ObjectKey>,
     /// Terminating pods, by LeaderWorkerSet.
     pub(super) terminating: Index<ObjectKey>,
@@ -159,7 +162,8 @@ impl Pods {
             return;
         };
         if old.is_leader() {
-            // The group is going away, so the failures of its workers need no further response.
+            // If the leader is terminating or gone, forget its deleted workers, because the whole
+            // group is being removed anyway.
             if !delta.new.as_deref().is_some_and(is_live_leader) {
                 self.clear_tombstones(old);
             }
@@ -227,8 +231,8 @@ impl Pods {
         self.drop_if_empty(key);
     }
 
-    /// Records a deleted worker. If its leader is missing or terminating, the group is already
-    /// being removed and the deletion is not a failure.
+    /// Adds a tombstone for a deleted worker. Does nothing if the leader is missing or terminating,
+    /// because the whole group is then being removed and the deletion is no failure.
     fn add_tombstone(&mut self, pod: &Arc<Pod>, sts_owner: Option<ControllerRef>) {
         let key = group_of(pod);
         let Some(leader) = self.objects.get(&key) else {
@@ -263,9 +267,9 @@ impl Pods {
         }
     }
 
-    /// Fills in the leader of tombstones whose StatefulSet is observed only after the pod's
-    /// deletion. A known leader is never overwritten, so a failure is not attributed to a later
-    /// one.
+    /// Sets the leader of the tombstones whose StatefulSet was cached only after the pod's
+    /// deletion. A known leader is never overwritten, so that a failure is not attributed to a
+    /// later leader.
     pub(super) fn resolve_tombstone_owners(
         &mut self,
         sts: &Uid,
@@ -282,7 +286,7 @@ impl Pods {
         }
     }
 
-    /// Drops the tombstones of a leader's group, except for that of this very leader.
+    /// Drops the tombstones of a leader's group, except the leader's own tombstone.
     fn clear_tombstones(&mut self, leader: &Pod) {
         if let Some(group) = self.groups.get_mut(leader.key()) {
             group
@@ -322,10 +326,11 @@ fn is_live_leader(pod: &Pod) -> bool {
     pod.is_leader() && !pod.meta.is_terminating()
 }
 
-/// Returns the last state of an Ordinal leader if its StatefulSet deletes it because it has failed.
+/// Returns the last state of an Ordinal leader if its StatefulSet is deleting it because it failed.
 ///
-/// Only the start of the deletion shows that, because every deleted pod fails when its containers
-/// exit. A foreground deletion comes from the group controller, which has handled the failure.
+/// The pod must have failed before its deletion began, because any deleted pod can fail when its
+/// containers exit. A foreground deletion is ignored: it comes from the group controller, which has
+/// already handled the failure.
 fn failed_leader<'a>(old: &'a Arc<Pod>, new: Option<&'a Arc<Pod>>) -> Option<&'a Arc<Pod>> {
     if old.is_hash() {
         return None;

@@ -11,10 +11,11 @@ use super::pods::group_of;
 use crate::model::{GroupView, Kind, Phase, Pod, StatefulSet, state};
 
 impl Cache {
-    /// Returns whether a worker was created, scheduled or became ready in a group without failures.
+    /// Returns whether a pod update needs no reconcile of its group: a worker was created,
+    /// scheduled or became ready, and nothing in the group has failed.
     ///
-    /// After a failure, every update matters, because recreating it can depend on whether the
-    /// other workers have started.
+    /// After a failure, every update matters, because the group's recreation can depend on whether
+    /// the other workers have started.
     pub(super) fn is_routine_update(&self, delta: &Delta<Pod>) -> bool {
         let Some(new) = &delta.new else {
             return false;
@@ -29,21 +30,23 @@ impl Cache {
             return false;
         }
         let old = delta.old.as_deref();
-        // The group controller sets the readiness gates and enforces the deadlines.
+        // Reconcile if the update affects a readiness gate or a `failurePolicy` deadline, because
+        // the group controller maintains both.
         if old.map_or((false, None), gate_inputs) != gate_inputs(new)
             || self.affects_failure_policy(old, new)
         {
             return false;
         }
-        // A pending response to a failure may depend on this pod.
+        // Reconcile if any pod of the group has failed, because the response may be waiting for
+        // this update.
         if !old.is_none_or(needs_no_action) || !self.is_group_routine(new) {
             return false;
         }
         !self.completes_group(old, new)
     }
 
-    /// Returns whether `new` is the last worker to be created or to start. These are the moments
-    /// at which the worker UIDs can be recorded on the leader, to detect replaced workers later.
+    /// Returns whether `new` is the group's last worker to be created or to start. The group
+    /// controller then stores the workers' UIDs on the leader, to detect replaced workers later.
     fn completes_group(&self, old: Option<&Pod>, new: &Pod) -> bool {
         let (Some(group), Some(size)) = (self.group(&group_of(new)), new.group_size()) else {
             return false;
@@ -84,7 +87,8 @@ impl Cache {
             })
     }
 
-    /// Returns whether no pod needs an action and no deleted worker awaits a reconcile.
+    /// Returns whether the worker's group needs nothing: no pod requires an action, and no deletion
+    /// of a worker is unhandled.
     fn is_group_routine(&self, worker: &Pod) -> bool {
         let key = group_of(worker);
         let (Some(leader), Some(group)) = (self.pod(&key), self.group(&key)) else {
@@ -96,8 +100,9 @@ impl Cache {
     }
 }
 
-/// Returns whether a pod with the `group-ready` readiness gate has ready containers, and the status
-/// of that condition. [`Cache::index_ready_worker`] handles changes of `Ready`.
+/// Returns the pod state that the `group-ready` readiness gate depends on: whether the pod has that
+/// gate and ready containers, and the gate's current condition. [`Cache::index_ready_worker`]
+/// handles changes of `Ready`.
 fn gate_inputs(pod: &Pod) -> (bool, Option<bool>) {
     let is_up = pod.phase == Phase::Running && pod.containers_ready;
     (pod.has_group_gate && is_up, pod.group_ready)

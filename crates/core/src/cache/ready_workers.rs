@@ -1,8 +1,9 @@
-//! Counts the ready pods of worker StatefulSets.
+//! Counts the ready pods of worker StatefulSets, so that group readiness does not depend on the
+//! StatefulSet's status.
 //!
-//! The StatefulSet controller has little concurrency and writes a status only after it has created
-//! the pods of earlier queue items. While many groups start, that status lags behind the pods by
-//! many seconds, so group readiness is derived from the pods.
+//! While many groups start, that status lags behind the pods by many seconds. The StatefulSet
+//! controller has little concurrency, and writes a status only after it has created the pods of
+//! earlier queue items.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,7 +13,8 @@ use super::{Cache, Triggers};
 use crate::model::identity::parse_ordinal;
 use crate::model::{IgnoredContainers, Kind, Meta, ObjectKey, Pod, StatefulSet, Uid};
 
-/// The UID and key of a StatefulSet. A UID alone could be copied into another namespace.
+/// The UID, namespace and name of a StatefulSet. The UID alone is not enough, because a pod in
+/// another namespace could copy it into an owner reference.
 type StatefulSetId = (Uid, ObjectKey);
 
 /// The ordinals of the ready worker pods, by their controller.
@@ -27,7 +29,7 @@ impl Cache {
         if leader_key(&sts).is_some() {
             let mut ready = self.count_ready_workers(&sts);
             if ready < sts.replicas {
-                ready += self.count_excused_workers(&sts);
+                ready += self.count_ready_except_ignored(&sts);
             }
             if ready != sts.status.available {
                 let status = &mut Arc::make_mut(&mut sts).status;
@@ -38,18 +40,18 @@ impl Cache {
         sts
     }
 
-    /// Updates the index. Enqueues the group and its LeaderWorkerSet when the last worker becomes
-    /// ready or the first one becomes unready.
+    /// Updates the index of ready workers. Enqueues the group and its LeaderWorkerSet when the last
+    /// worker becomes ready or the first one becomes unready.
     pub(super) fn index_ready_worker(&mut self, delta: &Delta<Pod>, triggers: &mut Triggers) {
-        self.trigger_for_excused_worker(delta, triggers);
+        self.trigger_for_ignored_containers(delta, triggers);
         let old = delta.old.as_deref().and_then(index_entry);
         let new = delta.new.as_deref().and_then(index_entry);
         if old == new {
             return;
         }
-        // Only a complete set of ready workers makes a difference, so the count is checked before a
-        // removal and after an addition. With 3 workers, 2 to 3 and 3 to 2 enqueue, and 1 to 2 does
-        // not.
+        // Enqueue only if all workers are ready before a removal or after an addition. For example,
+        // with 3 workers, a change from 2 to 3 ready pods or back enqueues the group, but 1 to 2
+        // does not.
         if let Some((id, ordinal)) = old {
             self.trigger_if_all_ready(&id, triggers);
             if let Some(ordinals) = self.ready_workers.get_mut(&id) {
@@ -77,9 +79,10 @@ impl Cache {
         }
     }
 
-    /// Enqueues a LeaderWorkerSet with ignored containers for each change of a worker's readiness.
-    /// The index does not depend on the policy, so it cannot tell which change completes a group.
-    fn trigger_for_excused_worker(&self, delta: &Delta<Pod>, triggers: &mut Triggers) {
+    /// If `failurePolicy` ignores some containers, enqueues the LeaderWorkerSet whenever a worker's
+    /// readiness changes. The index of ready workers does not know about ignored containers, so it
+    /// cannot tell when the whole group becomes ready.
+    fn trigger_for_ignored_containers(&self, delta: &Delta<Pod>, triggers: &mut Triggers) {
         if let (Some(old), Some(new)) = (&delta.old, &delta.new)
             && old.is_running_and_ready() == new.is_running_and_ready()
             && old.is_terminal() == new.is_terminal()
@@ -94,8 +97,8 @@ impl Cache {
         }
     }
 
-    /// Counts the workers that only ignored containers keep from being ready.
-    fn count_excused_workers(&self, sts: &StatefulSet) -> i32 {
+    /// Counts the workers that are unready only because of containers that `failurePolicy` ignores.
+    fn count_ready_except_ignored(&self, sts: &StatefulSet) -> i32 {
         let Some(ignored) = self.ignored_containers(&sts.meta) else {
             return 0;
         };
@@ -109,8 +112,8 @@ impl Cache {
         i32::try_from(excused.count()).unwrap_or_default()
     }
 
-    /// Returns the ignored containers of the LeaderWorkerSet that an object is labeled with, unless
-    /// there are none.
+    /// Returns the containers that `failurePolicy` ignores in the object's LeaderWorkerSet, or
+    /// `None` if there are none.
     fn ignored_containers(&self, meta: &Meta) -> Option<IgnoredContainers> {
         let lws = self.lws(&meta.lws_key()?)?;
         let ignored = IgnoredContainers::of(lws.spec.failure_policy.as_ref());
@@ -120,8 +123,8 @@ impl Cache {
         Some(ignored)
     }
 
-    /// Counts the ready pods with the ordinals `1..=replicas`. Higher ones are left over from a
-    /// scale-down, and must not stand in for a missing worker.
+    /// Counts the ready pods with the ordinals `1..=replicas`. Pods with higher ordinals are left
+    /// over from a scale-down, and must not make up for a missing worker.
     fn count_ready_workers(&self, sts: &StatefulSet) -> i32 {
         let id = (sts.meta.uid.clone(), sts.key().clone());
         let first_surplus = u32::try_from(sts.replicas).unwrap_or(0) + 1;
@@ -137,7 +140,8 @@ fn leader_key(sts: &StatefulSet) -> Option<ObjectKey> {
     Some(sts.key().sibling(&owner.name))
 }
 
-/// Returns the controller and ordinal of a ready worker that is named after that controller.
+/// Returns the StatefulSet and ordinal under which a ready worker is indexed. Returns `None` if the
+/// pod is not ready, or is not named `<StatefulSet>-<ordinal>`.
 fn index_entry(pod: &Pod) -> Option<(StatefulSetId, u32)> {
     if pod.is_leader() || !pod.is_running_and_ready() {
         return None;

@@ -1,12 +1,12 @@
-//! The LeaderWorkerSets whose groups stand in for each other.
+//! Finds the LeaderWorkerSets whose groups are interchangeable because they run the same role.
 
 use lws_api::names::ds_label;
 
 use super::Cache;
 use crate::model::{Ds, Kind, Lws};
 
-/// A LeaderWorkerSet by itself, or all children that run one role of a DisaggregatedSet, in every
-/// slice and revision. That includes children that are terminating.
+/// A standalone LeaderWorkerSet, or all LeaderWorkerSets that run one role of a DisaggregatedSet,
+/// across all slices and revisions. Terminating sets are included.
 pub(crate) struct RoleScope<'a> {
     /// The DisaggregatedSet and the name of the role.
     pub role: Option<(&'a Ds, &'a str)>,
@@ -14,7 +14,7 @@ pub(crate) struct RoleScope<'a> {
 }
 
 impl<'a> RoleScope<'a> {
-    /// Returns the scope that contains `lws`.
+    /// Returns `lws` together with the other LeaderWorkerSets that run the same role.
     pub(crate) fn of(lws: &'a Lws, cache: &'a Cache) -> Self {
         let owner = lws.meta.controller_of_kind(Kind::DisaggregatedSet);
         let mut sets = vec![lws];

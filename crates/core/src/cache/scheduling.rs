@@ -1,7 +1,8 @@
-//! Cached gang scheduling state: Workloads, PodGroups, and the pods that reference them.
+//! Caches the objects for gang scheduling: Workloads, PodGroups, and the pods that reference them.
 //!
 //! A PodGroup can be observed before its pods, so it is deleted only after it has been unneeded for
-//! a grace period. The controller decides what is needed, and the cache keeps the start times.
+//! a grace period. The controller decides which PodGroups are needed, and the cache stores when
+//! each became unneeded.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -98,12 +99,12 @@ impl Gangs {
 }
 
 impl Cache {
-    /// Returns the optional features and the kinds that the API server serves.
+    /// Returns which optional features are enabled and which optional kinds the API server serves.
     pub fn capabilities(&self) -> Capabilities {
         self.gangs.capabilities
     }
 
-    /// Replaces the capabilities. This enqueues nothing.
+    /// Replaces the enabled features and served kinds. This triggers no reconcile.
     pub fn set_capabilities(&mut self, capabilities: Capabilities) {
         self.gangs.capabilities = capabilities;
     }
@@ -145,7 +146,7 @@ impl Cache {
         mark_unneeded(&mut self.gangs.volcano, lws_key, unneeded, now);
     }
 
-    /// Applies a change of Workloads.
+    /// Applies a Workload watch event or list, and returns the keys to reconcile.
     pub fn apply_workloads(&mut self, change: Change<Workload>) -> Triggers {
         self.record_latest_version(Kind::Workload, &change);
         let mut triggers = Triggers::default();
@@ -159,7 +160,8 @@ impl Cache {
         triggers
     }
 
-    /// Applies a change of `scheduling.k8s.io` PodGroups.
+    /// Applies a `scheduling.k8s.io` PodGroup watch event or list, and returns the keys to
+    /// reconcile.
     pub fn apply_pod_groups(&mut self, change: Change<PodGroup>) -> Triggers {
         self.record_latest_version(Kind::PodGroup, &change);
         let mut triggers = Triggers::default();
@@ -170,8 +172,8 @@ impl Cache {
         triggers
     }
 
-    /// Applies a change of PriorityClasses. Such changes are rare, so all groups with a Volcano
-    /// PodGroup are enqueued, whichever classes they name.
+    /// Applies a PriorityClass watch event or list. Such changes are rare, so this enqueues all
+    /// groups with a Volcano PodGroup, whichever class they use.
     pub fn apply_priority_classes(&mut self, change: Change<PriorityClass>) -> Triggers {
         let changed = deltas(&self.gangs.priority_classes, change);
         for delta in &changed {
@@ -186,7 +188,7 @@ impl Cache {
         triggers
     }
 
-    /// Applies a change of Volcano PodGroups.
+    /// Applies a Volcano PodGroup watch event or list, and returns the keys to reconcile.
     pub fn apply_volcano_groups(&mut self, change: Change<VolcanoGroup>) -> Triggers {
         self.record_latest_version(Kind::VolcanoPodGroup, &change);
         let mut triggers = Triggers::default();
@@ -207,7 +209,8 @@ fn mark_unneeded<T: Object>(
     for key in groups.by_lws.get(lws_key) {
         let uid = groups.objects.get(key).map(|group| &group.meta().uid);
         match uid {
-            // A pod may have joined the PodGroup since the snapshot was taken.
+            // Check again that no pod uses the PodGroup, because one may have joined since the
+            // snapshot was taken.
             Some(uid) if unneeded.contains(uid) && groups.members.get(key).next().is_none() => {
                 let known = groups.unneeded.get(key);
                 let is_current =

@@ -1,4 +1,5 @@
-//! Defines when a terminating pod is *stuck*: nothing should wait for its removal any longer.
+//! Defines when a terminating pod counts as *stuck*, so that the controllers stop waiting for its
+//! removal.
 
 use std::sync::Arc;
 
@@ -10,18 +11,20 @@ use super::{Cache, Triggers};
 use crate::model::{Lws, Pod};
 
 impl Cache {
-    /// Returns the time from which a terminating pod is stuck, which may be in the future.
+    /// Returns the time from which a terminating pod counts as stuck, which may be in the future.
     ///
-    /// A pod is stuck once it is [overdue](Pod::overdue_at), whatever the reason. It is stuck at
-    /// once if its node is lost, or if it [lingers](Pod::is_held_by_finalizer). The pods of an
-    /// exhausted group are kept on purpose, and are never stuck.
+    /// A pod is stuck [a minute after its grace period](Pod::overdue_at), whatever the reason. It
+    /// is stuck at once if its node is lost, or if it has exited and is [held by another program's
+    /// finalizer](Pod::is_held_by_finalizer). The pods of a group that exceeded its restart limit
+    /// are kept on purpose, and are never stuck.
     pub fn stuck_at(&self, pod: &Pod) -> Option<Timestamp> {
         let own = self.stuck_by_itself_at(pod)?;
         if !pod.awaits_only_dependents() || self.lost_node_of(pod).is_some() {
             return Some(own);
         }
-        // This leader goes with its last worker, whose grace period may be much longer. Test:
-        // `exited_leader_is_stuck_only_with_all_of_its_workers`.
+        // This leader only waits for its workers, whose grace period may be much longer. So it
+        // counts as stuck only once all workers do.
+        // Test: `exited_leader_is_stuck_only_with_all_of_its_workers`.
         let mut latest = None;
         for worker in self.group(pod.key())?.workers(self) {
             latest = latest.max(Some(self.stuck_by_itself_at(worker)?));
@@ -44,7 +47,7 @@ impl Cache {
         }
     }
 
-    /// Returns the terminating pods of `lws`, by name.
+    /// Returns the terminating pods of `lws`, ordered by name.
     pub(crate) fn terminating_pods(&self, lws: &Lws) -> Vec<Arc<Pod>> {
         let pods = self.pods.terminating.lookup(lws.key(), &self.pods.objects);
         pods.filter(|pod| self.is_member(lws, pod))
@@ -54,7 +57,7 @@ impl Cache {
 }
 
 impl Triggers {
-    /// Triggers the LeaderWorkerSet of a pod whose termination starts, advances or ends.
+    /// Enqueues the LeaderWorkerSet of a pod whose termination starts, advances or ends.
     pub(super) fn add_for_terminating_pod(&mut self, delta: &Delta<Pod>) {
         let [old, new] = [&delta.old, &delta.new].map(|pod| {
             let pod = pod.as_deref()?;

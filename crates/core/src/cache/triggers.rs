@@ -1,12 +1,13 @@
 //! Maps a change of an object to the keys that must be reconciled.
 //!
-//! Triggers are computed from both versions of the object, after the indexes are updated. Each kind
-//! has its own watch, so events can arrive in any order: every object that a reconcile reads must
-//! trigger it, in case that object arrives last.
+//! The keys are computed from the old and new versions of the object, after the indexes are
+//! updated. Each kind has its own watch, so events can arrive in any order. Every object that a
+//! reconcile reads must therefore trigger that reconcile, in case the object arrives last.
 //!
-//! Most groups depend only on their own objects. Those that are [gated](Pod::is_gated), [in restart
-//! backoff](Pod::is_recreate_pending) or [exhausted](Pod::is_exhausted) also wait for changes
-//! elsewhere. The cache indexes them, so that such a change need not enqueue every group.
+//! Most groups depend only on their own objects. Groups that are [gated](Pod::is_gated), [in
+//! restart backoff](Pod::is_recreate_pending) or [exhausted](Pod::is_exhausted) also wait for
+//! changes elsewhere. The cache indexes these groups, so that such a change need not enqueue every
+//! group.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +23,7 @@ use crate::model::{
     Service, StatefulSet, Workload, state,
 };
 
-/// The work queue keys to enqueue because of a change in the cache. Each one is a *trigger*.
+/// The work queue keys to enqueue because of a change in the cache, for each controller.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Triggers {
     /// The keys for the LeaderWorkerSet controller.
@@ -41,13 +42,14 @@ pub struct Triggers {
     pub ds_spec_changed: BTreeSet<ObjectKey>,
 }
 
-/// LeaderWorkerSets whose retained or gated groups a batch of pod changes affects. Enqueuing those
-/// groups once per pod would make a relist quadratic.
+/// The LeaderWorkerSets whose exhausted (`retained`) or gated groups must be enqueued after a batch
+/// of pod changes. They are collected first, because enqueuing them once per pod would make a
+/// relist quadratic.
 #[derive(Default)]
 pub(super) struct WaitingGroups {
     retained: BTreeSet<ObjectKey>,
     gated: BTreeSet<ObjectKey>,
-    /// The groups of the pods that the batch has changed so far.
+    /// The groups that already had a pod change in this batch.
     changed: BTreeSet<ObjectKey>,
 }
 
@@ -57,7 +59,7 @@ impl Triggers {
         *self == Self::default()
     }
 
-    /// Triggers the capacity controller for the namespace of `set`.
+    /// Enqueues the namespace of `set` for the capacity controller.
     pub(super) fn add_capacity(&mut self, set: &ObjectKey) {
         self.capacity.insert(set.sibling(""));
     }
@@ -76,8 +78,8 @@ impl Triggers {
         self.ds.insert(ds_key);
     }
 
-    /// Triggers the DisaggregatedSet that controls a LeaderWorkerSet or scaler, and the one that it
-    /// is labeled with, which may be waiting for an object of another owner to free a name.
+    /// Enqueues the DisaggregatedSet that controls a LeaderWorkerSet or scaler. Also enqueues the
+    /// DisaggregatedSet in its labels, which may be waiting for this object's name to become free.
     pub(super) fn add_for_ds_child<T: Object>(&mut self, delta: &Delta<T>) {
         for version in delta.versions() {
             let meta = version.meta();
@@ -86,7 +88,8 @@ impl Triggers {
         }
     }
 
-    /// Triggers a DisaggregatedSet if the readiness, schedulability or sub-role of a pod changed.
+    /// Enqueues a pod's DisaggregatedSet if the readiness, schedulability or sub-role of the pod
+    /// changed.
     fn add_for_ds_pod(&mut self, delta: &Delta<Pod>) {
         if delta.changes(|pod| pod.meta.label(ds_label::SUBROLE))
             || delta.changes(Pod::is_running_and_ready)
@@ -101,8 +104,8 @@ impl Triggers {
     }
 }
 
-/// Returns whether the spec and the annotations are the same, apart from the replicas, which an
-/// autoscaler can change often.
+/// Returns whether two versions of a LeaderWorkerSet have the same spec and annotations. Ignores
+/// `replicas`, which an autoscaler can change often.
 // Test: `any_edit_but_scaling_triggers_the_running_groups`.
 fn has_same_group_settings(old: &Lws, new: &Lws) -> bool {
     if old.unsupported != new.unsupported || old.meta.annotations != new.meta.annotations {
@@ -117,9 +120,11 @@ fn has_same_group_settings(old: &Lws, new: &Lws) -> bool {
 }
 
 impl Cache {
-    /// Triggers the LeaderWorkerSet, and its waiting groups if its spec or deletion state changed.
-    /// A new one triggers all of its groups, which may have been reconciled before it was cached.
-    /// So does one with new settings, many of which apply without a rollout.
+    /// Enqueues a changed LeaderWorkerSet, and some of its groups:
+    ///
+    /// - All groups if the set is new, because they may have been reconciled before it was cached.
+    /// - All groups if a setting changed, because many settings apply without a rollout.
+    /// - The gated, exhausted and backing-off groups if the set was scaled or deleted.
     pub(super) fn trigger_for_lws(&self, delta: &Delta<Lws>, triggers: &mut Triggers) {
         let Some(lws_key) = delta.versions().next().map(|object| object.key().clone()) else {
             return;
@@ -144,7 +149,8 @@ impl Cache {
             triggers.lws_spec_changed.insert(lws_key.clone());
         }
         triggers.add_for_ds_child(delta);
-        // The starts of one role depend on the size and the status of the others.
+        // Also enqueue the other roles that have gated leaders. When they may start depends on this
+        // role's size and status.
         self.trigger_gated(&lws_key, triggers);
         triggers.lws.insert(lws_key);
     }
@@ -173,15 +179,16 @@ impl Cache {
         self.trigger_for_new_controller(delta, triggers);
     }
 
-    /// Triggers all groups when the leaders' StatefulSet or Deployment is added or adopted. A
-    /// leader is managed only once its owner references lead to the LeaderWorkerSet.
+    /// Enqueues all groups of a set when the leaders' StatefulSet or Deployment is added or
+    /// adopted. A leader is managed only once its owner references lead to the LeaderWorkerSet.
     fn trigger_for_new_controller<T: Object>(&self, delta: &Delta<T>, triggers: &mut Triggers) {
         if let Some(lws_key) = with_new_controller(delta).and_then(controlling_lws) {
             triggers.add_groups(self.pods.groups_by_lws.get(&lws_key));
         }
     }
 
-    /// Triggers the LeaderWorkerSet and its retained groups.
+    /// Enqueues the Deployment's LeaderWorkerSet, and those of its groups that may not restart
+    /// again, because a rollout or scale-down can remove them.
     pub(super) fn trigger_for_deployment(
         &self,
         delta: &Delta<Deployment>,
@@ -198,8 +205,9 @@ impl Cache {
         self.trigger_for_new_controller(delta, triggers);
     }
 
-    /// Triggers the Hash leaders whose chain of owner references a ReplicaSet completes, and the
-    /// LeaderWorkerSet if a ReplicaSet was resized.
+    /// Enqueues the leaders of a ReplicaSet that was added or adopted, because their owner
+    /// references now lead to the LeaderWorkerSet. Enqueues the LeaderWorkerSet if a ReplicaSet was
+    /// resized.
     pub(super) fn trigger_for_replica_set(
         &self,
         deltas: &[Delta<ReplicaSet>],
@@ -238,15 +246,16 @@ impl Cache {
         }
     }
 
-    /// Triggers the controller of the Service, and the set or group that has its name. A leader
-    /// stays gated until its Service exists, so the LeaderWorkerSet that ungates it is triggered
-    /// too.
+    /// Enqueues the owner of a Service, and the set or group with the same name. If that group's
+    /// leader is gated, also enqueues its LeaderWorkerSet, which removes the gate once the Service
+    /// exists.
     pub(super) fn trigger_for_service(&self, delta: &Delta<Service>, triggers: &mut Triggers) {
         for version in delta.versions() {
             let key = &version.meta.key;
             triggers.lws.extend(controlling_lws(&version.meta));
             triggers.lws.extend(self.lws(key).map(|_| key.clone()));
-            // A DisaggregatedSet keeps the Service of a deleted child.
+            // A DisaggregatedSet can own a Service too, because it takes over that of a deleted
+            // LeaderWorkerSet.
             triggers.ds.extend(controlling_ds(&version.meta));
             let leader = self.pod(key).filter(|pod| pod.is_leader());
             let Some(group) = controlling_pod(&version.meta).or(leader.map(|_| key.clone())) else {
@@ -261,11 +270,12 @@ impl Cache {
         }
     }
 
-    /// Triggers the pod's group unless the update is routine, and the sets that read what changed.
-    /// Other groups that wait for the pod are collected in `waiting`.
+    /// Enqueues a changed pod's group, unless the update needs no reconcile, and the sets that read
+    /// the changed fields. Collects in `waiting` the sets whose other groups may wait for this pod.
     ///
-    /// For example, the deletion of the worker `llm-0-1` triggers the group `llm-0`, which handles
-    /// the failure, and `llm` itself if a gated leader may be waiting for old pods to exit.
+    /// For example, the deletion of the worker `llm-0-1` enqueues the group `llm-0`, which handles
+    /// the failure. It also enqueues the set `llm` if a gated leader may be waiting for old pods to
+    /// exit.
     pub(super) fn trigger_for_pod(
         &self,
         delta: &Delta<Pod>,
@@ -273,7 +283,8 @@ impl Cache {
         waiting: &mut WaitingGroups,
     ) {
         let (old, new) = (delta.old.as_deref(), delta.new.as_deref());
-        // `is_routine_update` scans the group, so a relist calls it only once for each group.
+        // Call `is_routine_update` at most once per group in a relist, because it scans the whole
+        // group. Further changes enqueue the group without that check.
         let is_repeated = match new {
             Some(pod) => !waiting.changed.insert(group_of(pod)),
             None => false,
@@ -291,26 +302,30 @@ impl Cache {
                 .extend(delta.versions().filter_map(|pod| pod.meta.lws_key()));
         }
         triggers.add_for_ds_pod(delta);
-        // Whether a retained Hash group exceeds `replicas` depends on the other leaders.
+        // With Hash identity, recheck the exhausted groups when a leader changes, because they are
+        // removed once the other leaders fill `replicas`.
         if leader_changed {
             for pod in delta.versions().filter(|pod| pod.is_hash()) {
                 waiting.retained.extend(pod.meta.lws_key());
             }
         }
 
-        // A gated leader may be waiting for this pod to leave the LeaderWorkerSet.
+        // If the pod was deleted or left its set, recheck the set's gated leaders, which may be
+        // waiting for that.
         let old_lws = old.and_then(|pod| pod.meta.lws_key());
         let new_lws = new.and_then(|pod| pod.meta.lws_key());
         if old_lws != new_lws {
             waiting.gated.extend(old_lws);
         }
-        // The next group of a rollout starts once the previous one has its nodes.
+        // If the pod was just scheduled, recheck the gated leaders. A rollout starts the next group
+        // once the previous one is scheduled.
         if new.is_some_and(Pod::is_bound) && !old.is_some_and(Pod::is_bound) {
             waiting.gated.extend(new_lws);
         }
     }
 
-    /// Enqueues the groups that wait for the pods that changed.
+    /// Enqueues the exhausted groups and the sets with gated leaders that were collected in
+    /// `waiting`.
     pub(super) fn trigger_waiting(&self, waiting: WaitingGroups, triggers: &mut Triggers) {
         for lws_key in waiting.retained {
             triggers.add_groups(self.pods.retained.get(&lws_key));
@@ -330,9 +345,11 @@ impl Cache {
             || (provider == Some(SchedulerProvider::Volcano) && !pod.volcano_group().is_empty())
     }
 
-    /// Triggers a LeaderWorkerSet that lists terminating groups in its status, and those of its
-    /// [peers](Self::peers_of) that have gated leaders, or may wait for the end of a rollout to
-    /// add a spare group.
+    /// Enqueues the sets that may be waiting for a change in `lws_key`:
+    ///
+    /// - The set itself, if its status lists terminating groups.
+    /// - The set and its [peers](Self::peers_of) in a DisaggregatedSet, if they have gated leaders
+    ///   or a surge eviction in progress.
     fn trigger_gated(&self, lws_key: &ObjectKey, triggers: &mut Triggers) {
         let Some(lws) = self.lws(lws_key) else {
             return;
@@ -347,7 +364,7 @@ impl Cache {
         }
     }
 
-    /// Triggers the LeaderWorkerSets and groups whose PodGroups may be built from the Workload.
+    /// Enqueues the LeaderWorkerSets and groups whose PodGroups may be built from the Workload.
     pub(super) fn trigger_for_workload(&self, delta: &Delta<Workload>, triggers: &mut Triggers) {
         for version in delta.versions() {
             let lws_key = controlling_lws(&version.meta);
@@ -392,7 +409,8 @@ impl Cache {
         }
     }
 
-    /// Triggers the groups that wait for a topology label on their leader's node.
+    /// When a node's labels change, enqueues the groups whose leader runs there and whose workers
+    /// wait for a topology label.
     pub(super) fn trigger_for_node(&self, delta: &Delta<Node>, triggers: &mut Triggers) {
         if let Some(new) = &delta.new
             && delta.changes(|node| &node.meta.labels)
@@ -408,7 +426,8 @@ impl Cache {
     /// Returns whether the group uses exclusive placement and has no worker StatefulSet yet.
     fn waits_for_topology(&self, leader: &Pod) -> bool {
         let lws = leader.meta.lws_key().and_then(|lws_key| self.lws(&lws_key));
-        // The leader may be of an older revision than the LeaderWorkerSet.
+        // Check the leader's annotation too, because its revision may use exclusive placement
+        // although the current spec does not.
         let is_exclusive = lws.is_some_and(|lws| lws.spec.group_topology().is_some())
             || state::exclusive_topology(&leader.meta).is_some();
         let workers = self.stateful_set(&leader.key().sibling(leader.hostname_or_name()));
@@ -417,10 +436,11 @@ impl Cache {
     }
 }
 
-/// The fields of a leader pod that the LeaderWorkerSet controller reads.
+/// The fields of a leader pod that the LeaderWorkerSet controller reads. A change to any of them
+/// enqueues the set.
 ///
-/// Readiness also changes the status of the pod's StatefulSet or Deployment, but that event may
-/// arrive before the pod is updated in the cache.
+/// Readiness is included although it also changes the status of the StatefulSet or Deployment,
+/// because that event may arrive before the pod's own.
 #[derive(PartialEq, Eq)]
 struct LeaderView<'a> {
     lws_key: Option<ObjectKey>,

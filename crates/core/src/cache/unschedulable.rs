@@ -23,19 +23,21 @@ impl Cache {
             .filter(move |pod| pod.is_leader() && self.is_member(lws, pod))
     }
 
-    /// Returns whether a LeaderWorkerSet has unschedulable pods, exceeds a quota or has a record of
-    /// yields. This only saves work: `capacity::Shortage` says which groups lack room.
+    /// Returns whether a LeaderWorkerSet has unschedulable pods, exceeds a quota or has
+    /// `status.reclaims`. This is only a quick filter: `capacity::Shortage` determines which groups
+    /// lack capacity.
     pub fn may_lack_capacity(&self, lws: &Lws) -> bool {
         lws.status.reclaims.is_some()
             || lws.exceeds_quota()
             || self.pods.unschedulable.get(lws.key()).next().is_some()
     }
 
-    /// Triggers a LeaderWorkerSet that lacks room, or just did, if the placement of a pod changed.
+    /// When a pod's scheduling state changes, enqueues its LeaderWorkerSet if the set lacks
+    /// capacity or did until this change.
     pub(super) fn trigger_for_placement(&self, delta: &Delta<Pod>, triggers: &mut Triggers) {
         let new = delta.new.as_deref();
-        let has_moved = delta.changes(placement);
-        if !has_moved && !delta.changes(|pod| &pod.scheduler_report) {
+        let has_placement_changed = delta.changes(placement);
+        if !has_placement_changed && !delta.changes(|pod| &pod.scheduler_report) {
             return;
         }
         for pod in delta.versions() {
@@ -44,10 +46,11 @@ impl Cache {
             {
                 triggers.lws.insert(lws.key().clone());
                 self.trigger_waiting_peers(lws, triggers);
-                if has_moved && reclaims::deadline(lws).is_some() {
+                if has_placement_changed && reclaims::deadline(lws).is_some() {
                     triggers.add_capacity(lws.key());
                 }
-                // The groups on lost nodes stay while this pod shows that there is no room.
+                // This pod is no longer unschedulable, so enqueue the groups on lost nodes. They
+                // were not recreated while it showed that the cluster had no free capacity.
                 if pod.is_unschedulable() && !new.is_some_and(Pod::is_unschedulable) {
                     for peer in self.peers_of(lws) {
                         let lost = self.pods_on_lost_nodes(peer.key());
@@ -58,8 +61,9 @@ impl Cache {
         }
     }
 
-    /// Triggers the children of other revisions that have `waitForReplacementSeconds`. Whether they
-    /// get a spare or count as failing depends on `lws`.
+    /// Enqueues the LeaderWorkerSets of other revisions in the same DisaggregatedSet that have
+    /// `waitForReplacementSeconds`. The state of `lws` decides whether they get a surge group or
+    /// count as failing.
     pub(super) fn trigger_waiting_peers(&self, lws: &Lws, triggers: &mut Triggers) {
         let revision = lws.meta.label(ds_label::REVISION);
         for peer in self.peers_of(lws) {
@@ -70,8 +74,9 @@ impl Cache {
         }
     }
 
-    /// Triggers the capacity controller, and the groups that must yield if the deadline or the
-    /// record of a LeaderWorkerSet changed.
+    /// Enqueues the capacity controller if a change to a LeaderWorkerSet can affect which groups
+    /// are reclaimed. If `status.reclaims` or the scheduling deadline changed, also enqueues the
+    /// groups listed there.
     pub(super) fn trigger_for_reclaims(&self, delta: &Delta<Lws>, triggers: &mut Triggers) {
         let (old, new) = (delta.old.as_deref(), delta.new.as_deref());
         if let Some(lws) = new
@@ -114,7 +119,8 @@ impl Cache {
     }
 }
 
-/// The fields of a pod that determine whether its group is partial and may yield.
+/// The fields of a pod that determine whether its group is partially scheduled and may be deleted
+/// to reclaim its capacity.
 #[derive(PartialEq, Eq)]
 struct PlacementView<'a> {
     lws: &'a str,

@@ -1,4 +1,4 @@
-//! Finds the leaders that keep their scheduling gate because of a ComputeDomain.
+//! Finds the leader pods that must keep their scheduling gate until their ComputeDomain is usable.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -12,7 +12,7 @@ use crate::model::{DomainSupport, Kind, Lws, ObjectKey, Pod, Uid};
 
 const UNEXPECTED_OWNER: &str = "UnexpectedComputeDomainOwner";
 const UNAVAILABLE: &str = "ComputeDomainUnavailable";
-/// The reasons of the events and conditions that report a leader which a domain blocks.
+/// The event and condition reasons which report that a ComputeDomain blocks a leader pod.
 pub const BLOCKED_REASONS: [&str; 2] = [UNEXPECTED_OWNER, UNAVAILABLE];
 
 /// The ComputeDomain that a gated leader waits for.
@@ -24,20 +24,21 @@ pub struct AwaitedDomain {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum DomainState {
-    /// The manager cannot list ComputeDomains.
+    /// The state is unknown, because the manager cannot list ComputeDomains.
     Unknown,
     Missing,
     /// Someone has deleted the domain. It is created again once it is gone.
     Terminating,
-    /// The name is taken. Joining that domain would share GPU memory with unrelated pods.
+    /// A ComputeDomain with this name has another owner. Joining it would share GPU memory with
+    /// unrelated pods.
     Foreign,
 }
 
 impl AwaitedDomain {
-    /// Returns the domain that each of the `leaders` of `lws` waits for, by the leader's UID.
-    /// Without the feature gate no leader waits, unless the manager still maintains domains.
-    // Tests:
-    // `leader_waits_without_the_feature_gate_while_domains_are_maintained`, `leader_without_gpus_waits_for_the_domain_of_its_slice`.
+    /// Returns the ComputeDomain that each gated leader of `lws` waits for, by the leader's UID. If
+    /// the feature gate is off and the manager does not watch ComputeDomains, no leader waits.
+    // Tests: `leader_waits_without_the_feature_gate_while_domains_are_maintained`,
+    // `leader_without_gpus_waits_for_the_domain_of_its_slice`.
     pub(crate) fn of_leaders(
         lws: &Lws,
         leaders: &[Arc<Pod>],
@@ -71,7 +72,8 @@ impl AwaitedDomain {
         self.state == DomainState::Missing
     }
 
-    /// Returns one of the [`BLOCKED_REASONS`], unless the wait is routine.
+    /// Returns the reason to report (one of [`BLOCKED_REASONS`]), or `None` if the ComputeDomain
+    /// only has to be created.
     pub(crate) fn problem(&self) -> Option<&'static str> {
         match self.state {
             DomainState::Missing => None,
@@ -122,8 +124,8 @@ fn unusable(key: &ObjectKey, (set, uid): (&str, &Uid), cache: &Cache) -> Option<
     None
 }
 
-/// Returns the name and UID of the set that owns the slice domain of `child`. For an orphaned
-/// child, the UID is that of the child itself.
+/// Returns the name and UID of the DisaggregatedSet that owns the ComputeDomain shared by the slice
+/// of `child`. If `child` is orphaned, returns its own UID instead.
 pub(super) fn slice_owner(child: &Lws) -> (&str, &Uid) {
     let uid = match child.meta.controller_of_kind(Kind::DisaggregatedSet) {
         Some(ds) => &ds.uid,

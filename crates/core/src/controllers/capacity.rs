@@ -1,14 +1,15 @@
 //! The capacity controller, which applies `capacityPolicy`. See `docs/design/capacity.md`.
 //!
-//! Its key is a namespace, because the partial groups of all sets in a namespace compete for the
-//! same nodes. It writes only status fields, on which the other controllers and the pod webhook
-//! act.
+//! It reconciles a whole namespace at once, because the partially scheduled groups of all sets
+//! there compete for the same nodes. It writes only status fields. The other controllers and the
+//! pod webhook act on those fields.
 //!
 //! # Reading order
 //!
-//! 1. `verdict` chooses the group that gives up its nodes, from the `snapshot`.
-//! 2. `reclaims` turns that verdict into the status of each set.
-//! 3. `failure_expiry` removes node failures, and reports the nodes that new pods avoid.
+//! 1. `verdict` reads the `snapshot`, and chooses a group to delete in order to reclaim its
+//!    capacity.
+//! 2. `reclaims` turns that verdict into `status.reclaims` of each set.
+//! 3. `failure_expiry` removes old node failures, and reports the nodes that new pods avoid.
 //! 4. `reconcile` builds the writes.
 
 mod failure_expiry;

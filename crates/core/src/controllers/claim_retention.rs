@@ -6,7 +6,7 @@ use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use crate::model::{Ds, Kind, Lws, Uid, VolumeClaim};
 use crate::plan::ownership::group_name;
 
-/// The settings of a retention policy that are `Delete`.
+/// Which fields of `persistentVolumeClaimRetentionPolicy` are set to `Delete`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RetentionPolicy {
     pub when_deleted: bool,
@@ -32,14 +32,16 @@ impl RetentionPolicy {
     }
 }
 
-/// Returns whether the LWS or one of its StatefulSets controls the claim.
+/// Returns whether deleting the LeaderWorkerSet also deletes `claim`, because the set or one of its
+/// StatefulSets controls the claim.
 // Test: `claim_without_an_owner_is_not_deleted_with_the_lws`.
 pub(super) fn is_deleted_with(lws: &Lws, claim: &VolumeClaim) -> bool {
     claim.meta.controller_ref.is_some() && group_of(lws, &lws.meta.uid, claim).is_some()
 }
 
-/// Returns the group index of a claim that the LWS manages. `policy_owner` is the UID of the LWS or
-/// DisaggregatedSet that the policy refers to.
+/// Returns the index of the group that `claim` belongs to, or `None` if `lws` does not manage the
+/// claim. `policy_owner` is the UID of the LeaderWorkerSet or DisaggregatedSet whose deletion
+/// triggers `whenDeleted`.
 // Test: `adopts_and_deletes_only_claims_that_this_lws_used`.
 pub(super) fn group_of(lws: &Lws, policy_owner: &Uid, claim: &VolumeClaim) -> Option<u32> {
     let (template, group) = claim.origin()?;

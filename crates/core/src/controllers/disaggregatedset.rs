@@ -2,16 +2,16 @@
 //!
 //! It manages one [child](children::DsChild) LeaderWorkerSet per slice, revision and role.
 //! [`observe`] takes a snapshot of the cache, [`plan()`] decides the writes, and [`plan_status`]
-//! derives the status from their outcome. `docs/design/disaggregatedset.md` has worked examples.
+//! derives the status from their outcome. See `docs/design/disaggregatedset.md` for examples.
 //!
 //! # Reading order
 //!
 //! To follow one reconcile:
 //!
 //! 1. `reconcile.rs` lists all writes in order.
-//! 2. `snapshot.rs` reads the cache, and `readiness.rs` counts the groups that can be relied on.
-//! 3. `verdict.rs` decides. `revision/` names the target revision, `targets.rs` and `scalers.rs`
-//!    give the desired replicas, and `slice/` chooses the actions for each slice.
+//! 2. `snapshot.rs` reads the cache, and `readiness.rs` counts the ready groups.
+//! 3. `verdict.rs` decides. `revision/` names the target (new) revision, `targets.rs` and
+//!    `scalers.rs` give the desired replicas, and `slice/` chooses the actions for each slice.
 //! 4. `writes.rs` turns the decisions into API writes, and `status.rs` reports the result.
 //!
 //! To predict the next step of a rollout, once `slice/rollout.rs` has created the new children:
@@ -25,8 +25,8 @@
 //! 7. `planner/window.rs`: the proportion between the roles.
 //! 8. `planner/rename.rs`: the pairing of removed roles with added ones.
 //!
-//! `slice/concurrency.rs` decides whose rollout is stopped, and `planner/stopped.rs` scales such a
-//! slice.
+//! `slice/concurrency.rs` decides which slices stop their rollout, and `planner/stopped.rs` scales
+//! those slices.
 //!
 //! `sub_roles/` and `scale_delay.rs` matter only for roles that have sub-roles.
 

@@ -9,14 +9,16 @@ use crate::model::Pod;
 /// The lifecycle state of a leader pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum LeaderState {
-    /// Its group exceeded `maxGroupRestarts`. A finalizer keeps the pod, which is usually
-    /// terminating, and it keeps its slot.
+    /// The group may not restart again, for example after `maxGroupRestarts`. A finalizer keeps the
+    /// leader pod, which still counts toward `spec.replicas`.
     Exhausted,
-    /// Being deleted. Its ReplicaSet already replaces it, although its group may still run.
+    /// The leader is being deleted. Its ReplicaSet already replaces it, although its group may
+    /// still run.
     Terminating,
-    /// Has the scheduling gate with which every new leader starts.
+    /// The leader still has the scheduling gate with which every new leader is created.
     Gated,
-    /// Its `group-replacement` scheduling gate has been removed, so it is schedulable or running.
+    /// The leader's `group-replacement` scheduling gate has been removed, so it is schedulable or
+    /// running.
     Admitted,
 }
 
@@ -38,7 +40,8 @@ impl LeaderState {
         matches!(self, Self::Gated | Self::Admitted)
     }
 
-    /// Returns whether the group still uses its restart count, so that no replacement inherits it.
+    /// Returns whether the group still uses its restart count. Once the leader is terminating, a
+    /// replacement can inherit the count.
     pub(super) fn owns_restart_count(self) -> bool {
         self != Self::Terminating
     }
@@ -70,8 +73,8 @@ impl LeaderCounts {
         leader_counts
     }
 
-    /// Returns the number of slots that are taken. A *slot* is one of the `spec.replicas` places
-    /// for a group in a ReplicaSet. An admitted or exhausted leader takes one.
+    /// Returns how many leaders count toward `spec.replicas`: those whose scheduling gate was
+    /// removed, and those of exhausted groups. Each takes one *slot* of the ReplicaSet.
     pub fn occupied(self) -> usize {
         self.exhausted.saturating_add(self.admitted)
     }
@@ -100,9 +103,10 @@ pub(super) fn replica_set_key(leader: &Pod) -> (&str, &str) {
     )
 }
 
-/// Returns whether an exhausted leader no longer fits into `replicas` slots of its ReplicaSet.
+/// Returns whether an exhausted leader (one that may not restart again) exceeds `replicas` in its
+/// ReplicaSet, so that a scale-down should remove it.
 ///
-/// Admitted leaders get their slots first, then exhausted ones from oldest to newest.
+/// Leaders without a scheduling gate are counted first, then exhausted ones from oldest to newest.
 // Test: `scale_down_removes_the_newest_exhausted_leaders`.
 pub(super) fn is_surplus(leaders: &[Arc<Pod>], exhausted_leader: &Pod, replicas: usize) -> bool {
     let siblings = || {
@@ -121,8 +125,8 @@ pub(super) fn is_surplus(leaders: &[Arc<Pod>], exhausted_leader: &Pod, replicas:
         .any(|leader| leader.meta.uid == exhausted_leader.meta.uid)
 }
 
-/// Returns whether a newer ReplicaSet of the same revision supersedes an exhausted leader, as a new
-/// revision would.
+/// Returns whether a newer ReplicaSet of the same revision has replaced an exhausted leader, for
+/// example after `kubectl rollout restart`.
 // Test: `exhausted_group_is_finalized_after_a_restart_of_the_deployment`.
 pub(super) fn is_replaced(leaders: &[Arc<Pod>], exhausted_leader: &Pod) -> bool {
     let replaces = |leader: &Arc<Pod>| {

@@ -10,15 +10,14 @@
 //! # Reading order
 //!
 //! 1. `verdict` makes every decision of a reconcile, and `reconcile` turns them into writes.
-//! 2. `snapshot` is the input. `context` adds what all decisions derive from it: the [`limits`],
-//!    and the current revision. [`template`] selects that revision, or an earlier one to run
-//!    instead.
-//! 3. [`ordinal`] and `hash` decide how far a rollout advances, one for each `groupIdentity`.
-//!    `stop` tells both whether it is paused or has missed its deadline, and `eviction_surge` how
-//!    many groups to add for evictions.
+//! 2. `snapshot` is the input. `context` adds the rollout [`limits`] and the current revision.
+//!    [`template`] selects that revision, or an earlier one to run instead.
+//! 3. [`ordinal`] and `hash` decide how far a rollout advances, one for each `groupIdentity`. Both
+//!    ask `stop` whether the rollout is paused or past its deadline, and `eviction_surge` how many
+//!    groups to add for evictions.
 //! 4. Both identities share `leader_workload`, `ownership`, `scheduling`, `restart_counts` and the
 //!    writes in `children`.
-//! 5. `start` decides which gated leaders may start.
+//! 5. `start` decides which leaders lose their scheduling gate.
 //! 6. `status` reports the result, from the `output` of planning.
 
 mod children;

@@ -1,4 +1,5 @@
-//! The groups that lack nodes or quota, and the resources that they occupy and lack.
+//! Finds the groups that lack nodes or quota, and computes the resources that they occupy and still
+//! need.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,12 +21,13 @@ use crate::resources::requests::devices;
 #[derive(Clone, Debug, PartialEq)]
 pub struct PendingGroup {
     pub shortage: Shortage,
-    /// See [`Members::is_reclaimable`].
+    /// Whether the group is partially scheduled, and lws [may recreate it](Members::is_reclaimable)
+    /// to free its capacity for other groups.
     pub is_reclaimable: bool,
     /// The leader's revision, if it is cached.
     pub revision: Option<Arc<Revision>>,
-    /// The topology domain to which its bound pods tie the group, if its set takes part in
-    /// yielding.
+    /// The topology domain (such as the rack) in which the group must run, because one of its pods
+    /// is already bound there. Set only with a scheduling deadline.
     pub domain: Option<String>,
 }
 
@@ -35,13 +37,14 @@ impl PendingGroup {
         &self.shortage.members
     }
 
-    /// Returns the group's share of a resource, of which a leader and a worker request these
-    /// amounts. `has_it` tells whether a pod has got its amount.
+    /// Returns how much of one resource the group occupies and how much it still needs. `leader`
+    /// and `worker` are the requests per pod. `has_it` tells whether a pod already has the
+    /// resource.
     pub fn share(&self, [leader, worker]: [u64; 2], has_it: impl Fn(&Pod) -> bool) -> Share {
         let size = u64::from(self.members().leader.group_size().unwrap_or(1));
         let total = leader.saturating_add(worker.saturating_mul(size.saturating_sub(1)));
-        let holders = self.members().pods().filter(|pod| has_it(pod));
-        let occupied = holders
+        let pods = self.members().pods().filter(|pod| has_it(pod));
+        let occupied = pods
             .map(|pod| if pod.is_leader() { leader } else { worker })
             .fold(0, u64::saturating_add);
         Share {
@@ -51,22 +54,22 @@ impl PendingGroup {
     }
 }
 
-/// The amount of one resource that a group has and lacks.
+/// How much of one resource a group occupies, and how much it still needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Share {
-    /// The requests of the pods that have it.
+    /// The total requests of the pods that already have the resource.
     pub occupied: u64,
-    /// The requests of the others, including those that do not exist yet.
+    /// The total requests of the remaining pods, including those that do not exist yet.
     pub missing: u64,
 }
 
 /// The amounts that a leader and a worker request, by the name of the resource.
 pub type Amounts = BTreeMap<String, [u64; 2]>;
 
-/// The [devices] that the groups of one LeaderWorkerSet request.
+/// The [devices] (such as GPUs) that the groups of one LeaderWorkerSet request.
 ///
-/// They are read from the templates, once for each revision, so that cached pods need not keep
-/// their requests.
+/// The requests are read from the templates, once per revision, so that cached pods need not store
+/// them.
 pub struct DeviceRequests<'a> {
     lws: &'a Lws,
     by_revision: BTreeMap<&'a str, Option<Amounts>>,
@@ -101,7 +104,8 @@ fn amounts(lws: &Lws, revision: &Revision) -> Option<Amounts> {
     Some(amounts)
 }
 
-/// Returns the pending groups among the `shortages` of a set.
+/// Returns a [`PendingGroup`] for each group of `lws` that `shortages` lists as lacking nodes or
+/// quota.
 pub fn pending_groups(lws: &Lws, shortages: &Shortages, cache: &Cache) -> Vec<PendingGroup> {
     if shortages.groups.is_empty() {
         return Vec::new();
@@ -124,12 +128,14 @@ pub fn pending_groups(lws: &Lws, shortages: &Shortages, cache: &Cache) -> Vec<Pe
         .collect()
 }
 
-/// Returns the groups of `lws` that [give way](NonServingGroup) by a yield, each with the name of a
-/// leader or set that waits for its room. That is in the same set or DisaggregatedSet.
+/// Returns the groups of `lws` that [cannot serve](NonServingGroup) and occupy capacity that
+/// another revision needs. Each comes with the name of a waiting leader or set, in the same
+/// LeaderWorkerSet or DisaggregatedSet.
 ///
-/// A group yields only to a revision that has worked, or to a later one in a stalled rollout. So
-/// two revisions that have never worked do not take the room from each other in turn.
-// Test: `revision_that_cannot_serve_yields_at_once_only_to_one_that_has_worked`.
+/// The waiting revision must have been available before, or be the later revision of a stalled
+/// rollout. Otherwise two revisions that have never been available could keep taking capacity from
+/// each other.
+// Test: `revision_that_cannot_serve_is_reclaimed_at_once_only_for_one_that_was_available`.
 pub fn reclaimable(lws: &Lws, cache: &Cache) -> Vec<(Members, Arc<str>)> {
     if !cache
         .peers_of(lws)
@@ -141,7 +147,9 @@ pub fn reclaimable(lws: &Lws, cache: &Cache) -> Vec<(Members, Arc<str>)> {
     let holders = cache
         .leaders_of(lws.key())
         .filter(|leader| cache.is_member(lws, leader))
-        .filter_map(|leader| NonServingGroup::reclaimable(leader, lws, has_unusable_role, cache))
+        .filter_map(|leader| {
+            NonServingGroup::if_unable_to_serve(leader, lws, has_unusable_role, cache)
+        })
         .filter(|group| group.members.may_be_recreated_for_capacity());
     let holders = Vec::from_iter(holders);
     if holders.is_empty() {
@@ -154,15 +162,17 @@ pub fn reclaimable(lws: &Lws, cache: &Cache) -> Vec<(Members, Arc<str>)> {
     for holder in holders {
         let key = holder.members.leader.meta.label(label::REVISION);
         let own = RevisionOf::new(lws, key, cache);
-        // A fix keeps its room from the revision that it replaces, until it fails as well.
+        // If this template was applied after the other revision began to fail, it may fix that
+        // failure. So it keeps its capacity until it fails or stalls too.
         let may_still_start = !is_stalled && !lws.is_failing(key);
         let comes_first = |other: &&WaitingRevision<'_>| {
             let revision = RevisionOf::new(other.set, &other.key, cache);
-            let is_sound = other.set.was_ever_available(&other.key)
+            let has_priority = other.set.was_ever_available(&other.key)
                 && !(may_still_start
                     && was_applied_after_failure(own.applied, other.set.failing_since(&other.key)));
-            // The roles of one revision need each other, so none gives way to another.
-            revision.key != own.key && (is_sound || (is_stalled && revision.order > own.order))
+            // Never reclaim capacity for another role of the same revision, because the roles need
+            // each other to serve.
+            revision.key != own.key && (has_priority || (is_stalled && revision.order > own.order))
         };
         let mut others = waiting.iter().filter(comes_first);
         if let Some(other) = others.find(|other| holder.occupies(&other.capacity)) {
@@ -172,11 +182,12 @@ pub fn reclaimable(lws: &Lws, cache: &Cache) -> Vec<(Members, Arc<str>)> {
     reclaimable
 }
 
-/// The groups of one revision that lack room.
+/// A revision whose groups lack nodes or quota, and the capacity that they need.
 struct WaitingRevision<'a> {
     set: &'a Lws,
     key: String,
-    /// The leader of one of them, or the set if a quota rejects their leaders.
+    /// The name of one waiting leader, or of the set if a quota rejects the creation of its
+    /// leaders.
     name: Arc<str>,
     capacity: CapacityDemand,
 }
@@ -189,8 +200,9 @@ impl<'a> WaitingRevision<'a> {
             let revision = shortage.members.leader.meta.label(label::REVISION);
             by_revision.entry(revision).or_default().push(shortage);
         }
-        // A rejected leader does not exist, so its revision is unknown. It may be any that has
-        // worked. Test: `group_that_cannot_serve_gives_its_quota_to_a_rejected_leader`.
+        // A leader that a quota rejects does not exist, so its revision is unknown. Assume that
+        // every revision that has been available is waiting.
+        // Test: `group_that_cannot_serve_gives_its_quota_to_a_rejected_leader`.
         if set.exceeds_quota() && cache.lacks_leaders(set) {
             for revision in &set.status.ever_available_revisions {
                 by_revision.entry(revision).or_default();
@@ -211,11 +223,13 @@ impl<'a> WaitingRevision<'a> {
     }
 }
 
-/// The revision of a group within its DisaggregatedSet, or else within its LeaderWorkerSet.
+/// Identifies a group's revision: that of its DisaggregatedSet if it has one, or else that of its
+/// LeaderWorkerSet.
 struct RevisionOf<'a> {
     key: &'a str,
     applied: Option<Timestamp>,
-    /// Higher for a later revision. A child has one revision, and is created for it.
+    /// A sort key that is higher for a later revision. The LeaderWorkerSet's creation time comes
+    /// first, because a DisaggregatedSet creates a new one for each revision.
     order: (Option<Timestamp>, Option<i64>),
 }
 

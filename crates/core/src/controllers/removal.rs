@@ -1,14 +1,14 @@
-//! Builds every deletion of a leader pod.
+//! Builds the steps for every deletion of a leader pod by the controllers.
 //!
-//! The garbage collector then deletes the workers, and the leader's StatefulSet or ReplicaSet
-//! creates a new leader. [`Removal`] lists the reasons and who decides each. [`Removal::rule`] is
-//! the table of how each is carried out.
+//! After the deletion, the garbage collector deletes the workers, and the leader's StatefulSet or
+//! ReplicaSet creates a new leader. [`Removal`] lists the reasons, and [`Removal::rule`] defines
+//! how each one is carried out.
 //!
-//! Others can delete a leader too, which never counts as a restart:
+//! A leader can also be deleted in these ways, which never count as a restart:
 //!
 //! - The StatefulSet and ReplicaSet controllers delete leaders in rollouts and scale-downs.
 //! - With a `disruptionPolicy`, `disruption::eviction` evicts the leader in place of a worker.
-//! - A user or another controller can delete or evict it, as any pod.
+//! - A user or another controller can delete or evict it, like any pod.
 
 #[cfg(test)]
 mod tests;
@@ -25,69 +25,73 @@ use crate::plan::{
     Requirement, Step, Subresource,
 };
 
-/// A reason to delete a leader. Only `PodFailed` can count against `maxGroupRestarts`.
+/// A reason to delete a leader pod. Only `PodFailed` can count against `maxGroupRestarts`.
+/// `group::verdict` makes the decision, unless the variant names another module.
 #[derive(Clone, Debug)]
 pub(super) enum Removal<'a> {
-    /// A pod crashed, was deleted or missed a deadline. Decided in `group::verdict`, like the next
-    /// seven.
+    /// A pod crashed, was deleted or missed a deadline.
     PodFailed(PodFailureCause),
-    /// A worker was replaced while no controller ran, and the group is serving again. Its
-    /// recreation counts against the `disruptionPolicy`, so the leader is evicted.
+    /// A worker was evicted and replaced, and the group is serving again. The leader is evicted
+    /// rather than deleted, so that the recreation respects the `disruptionPolicy`.
     WorkerReplaced(PodFailureCause),
-    /// A pod failed, and the group has no restart left. A finalizer keeps its
-    /// [exhausted](Pod::is_exhausted) leader, so the group is not replaced.
+    /// A pod failed, and `maxGroupRestarts` or a `FailGroup` rule forbids a restart. A finalizer
+    /// keeps the leader pod, so the group is not replaced.
     Exhausted(Option<PodFailureCause>),
-    /// A Hash leader is Failed or Succeeded, and that does not count as `PodFailed`. Its ReplicaSet
-    /// replaces it but never deletes it, so its workers would keep running.
+    /// A leader with Hash identity is Failed or Succeeded, and the exit does not count as a
+    /// restart. Its ReplicaSet replaces it but never deletes it, so its workers would keep running.
     LeaderExited(PodFailureCause),
-    /// A pod is on a node that is in this state.
+    /// A pod of the group is on a lost node. The second field is the cached state of that node.
     NodeLost(PodFailureCause, NodeState),
-    /// The workers join another gang than their leader, as those of older upstream releases did.
+    /// The workers are in a different gang (PodGroup) from their leader. Older upstream releases
+    /// created such groups.
     SplitGang,
-    /// The group is partial, and `status.reclaims` tells it to give up its room.
+    /// The group is only partially scheduled, and `status.reclaims` selects it to free its
+    /// capacity.
     Reclaim(UnscheduledPart<'a>, ReclaimPurpose<'a>),
     /// The group [cannot serve](crate::policies::capacity::cannot_serve), and `status.reclaims`
-    /// tells it to give up its nodes.
+    /// selects it to free its capacity for another revision.
     ReclaimNonServing {
-        /// A member that is not ready, or the leader if another role keeps the group from serving.
+        /// An unready pod of the group, or the leader if the group cannot serve because of another
+        /// role.
         unready: &'a Pod,
-        /// The leader or the set that waits for the room.
+        /// The name of the leader or set that waits for the capacity.
         waiting: &'a str,
     },
-    /// An old Ordinal group is due for its update, but the controller of this StatefulSet skips it.
+    /// The rollout must update an old group, but this leader StatefulSet will not delete it.
     /// Decided in `leaderworkerset::ordinal::verdict`.
     BlocksRollout(&'a StatefulSet),
-    /// The index is above the replicas of this StatefulSet, whose controller deletes no pod while
-    /// it fails to create one. Decided in `leader_workload::create_retry`.
+    /// The group was scaled down, but this leader StatefulSet deletes no pod while it fails to
+    /// create another one. Decided in `leader_workload::create_retry`.
     ScaledDown(&'a StatefulSet),
-    /// The leader is gated, and earlier groups need its share of a ResourceQuota.
-    /// Decided in `leaderworkerset::start`.
+    /// The leader is still gated, but uses ResourceQuota that groups ahead of it need. Decided in
+    /// `leaderworkerset::start`.
     QuotaNeeded,
-    /// This pod is already terminating, and stuck on a node in this state. The same applies to
-    /// workers. Decided in `group::node_loss`.
+    /// A terminating leader or worker is stuck on an unreachable or deleted node, so it is
+    /// force-deleted. Decided in `group::node_loss`.
     Unreachable(&'a Pod, NodeState),
-    /// The leader is already terminating, and waits only for an empty StatefulSet that another
-    /// program's finalizer keeps. Decided in `group::held_by_finalizer`.
+    /// The leader is already terminating, and waits only for an empty worker StatefulSet that is
+    /// held by another program's finalizer. Decided in `group::held_by_finalizer`.
     WorkerStsHeldByFinalizer,
 }
 
-/// The part of a partial group that has got no room.
+/// The part of a partially scheduled group that lacks nodes or quota.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum UnscheduledPart<'a> {
-    /// This pod is unschedulable, or lacks its claim.
+    /// This pod is unschedulable, or its ResourceClaim has not been created.
     Pod(&'a Pod),
     /// A quota rejects a pod of this StatefulSet.
     WorkerOf(&'a StatefulSet),
 }
 
-/// The reason for which a partial group yields.
+/// Why a partially scheduled group is deleted to reclaim its capacity.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum ReclaimPurpose<'a> {
-    /// The group of the leader with this name can use the room.
+    /// Another group can use the capacity. The field is the name of that group's leader.
     Competitor(&'a str),
-    /// The group is tied to a topology domain that is too small.
+    /// The group must fit into one topology domain, and its current domain is too small.
     OtherDomain,
-    /// The group is a spare, and may have the room of a workload that lws does not see.
+    /// The group is only the surge group of an eviction, and may occupy capacity that a workload
+    /// outside lws needs.
     OtherWorkloads,
 }
 
@@ -95,11 +99,11 @@ pub(super) enum ReclaimPurpose<'a> {
 struct Rule<'a> {
     guards: Vec<Guard<'a>>,
     deletion: Deletion,
-    record: Record,
+    reporting: Reporting,
 }
 
-/// A cached fact that is checked against the API server before a deletion. With a stale cache, the
-/// reason for the deletion may no longer apply.
+/// A cached fact that is verified with the API server before a deletion, because a stale cache
+/// could show a reason that no longer applies.
 #[derive(Clone, Copy)]
 enum Guard<'a> {
     /// The LeaderWorkerSet has not changed.
@@ -113,30 +117,33 @@ enum Guard<'a> {
     PodUnchanged(&'a Pod),
     /// The node with this name is still in this state.
     NodeIs(&'a str, NodeState),
-    /// Several nodes may mount this claim of the pod, which may still be running.
+    /// This PersistentVolumeClaim of the pod can be mounted by several nodes, so a replacement is
+    /// safe even if the pod still runs.
     ClaimIsShared(&'a Pod, &'a str),
 }
 
-/// The options of the DELETE. Each requires the UID of the leader, so its replacement is safe.
+/// How a leader pod is deleted. Every variant has a UID precondition, so a replacement with the
+/// same name is never deleted.
 #[derive(Clone, Copy)]
 enum Deletion {
-    /// Foreground propagation: all pods stop at once, and the leader stays until the others are
-    /// gone.
+    /// Foreground propagation: all pods stop at once, and the leader pod remains until its workers
+    /// are gone.
     WithWorkers,
     /// Background propagation, as in the StatefulSet controller: the workers stop after the leader.
     /// The leader must be unchanged, because the decision depends on its state.
     IfUnchanged,
-    /// No grace period, and background propagation. After a foreground deletion, a pod waits for
-    /// its ResourceClaims, which stay until that pod has exited or is gone. The replacement of an
-    /// Ordinal leader still waits for the old workers, behind its gate.
+    /// A force deletion, with no grace period and background propagation. Foreground propagation
+    /// would deadlock: the pod would wait for its ResourceClaims, which wait for the pod. A new
+    /// Ordinal leader still stays gated until the old workers are gone.
     // Test: `force_deletion_does_not_wait_for_the_dependents_of_the_pod`.
     Force,
     /// An eviction, which the API server counts against the PodDisruptionBudget.
     Eviction,
 }
 
-/// The way in which a removal appears in logs and metrics.
-enum Record {
+/// How a removal is reported: in both the intervention metric and the log (`Counted`), or only in
+/// the log.
+enum Reporting {
     Counted(Intervention),
     Logged(Reason),
 }
@@ -150,23 +157,28 @@ impl Removal<'_> {
             Self::PodFailed(cause) => Rule {
                 guards: vec![],
                 deletion: Deletion::WithWorkers,
-                record: Record::Counted(Intervention::RecreationAfterFailure(cause.kind.clone())),
+                reporting: Reporting::Counted(Intervention::RecreationAfterFailure(
+                    cause.kind.clone(),
+                )),
             },
             Self::WorkerReplaced(cause) => Rule {
                 guards: vec![],
                 deletion: Deletion::Eviction,
-                record: Record::Counted(Intervention::RecreationAfterFailure(cause.kind.clone())),
+                reporting: Reporting::Counted(Intervention::RecreationAfterFailure(
+                    cause.kind.clone(),
+                )),
             },
-            // The restart count was checked before the leader was marked as exhausted.
+            // No guard is needed, because the restart count was verified before the leader was
+            // annotated as exhausted.
             Self::Exhausted(_) => Rule {
                 guards: vec![],
                 deletion: Deletion::WithWorkers,
-                record: Record::Counted(Intervention::Exhaustion),
+                reporting: Reporting::Counted(Intervention::Exhaustion),
             },
             Self::LeaderExited(cause) => Rule {
                 guards: vec![],
                 deletion: Deletion::WithWorkers,
-                record: Record::Counted(Intervention::RecreationAfterLeaderExit(
+                reporting: Reporting::Counted(Intervention::RecreationAfterLeaderExit(
                     cause.kind.clone(),
                 )),
             },
@@ -176,12 +188,12 @@ impl Removal<'_> {
                     Guard::NodeIs(&cause.node, *state),
                 ],
                 deletion: Deletion::WithWorkers,
-                record: Record::Counted(Intervention::RecreationAfterNodeLoss),
+                reporting: Reporting::Counted(Intervention::RecreationAfterNodeLoss),
             },
             Self::SplitGang => Rule {
                 guards: vec![],
                 deletion: Deletion::WithWorkers,
-                record: Record::Counted(Intervention::RecreationOfSplitGang),
+                reporting: Reporting::Counted(Intervention::RecreationOfSplitGang),
             },
             Self::Reclaim(unscheduled, purpose) => Rule {
                 guards: vec![
@@ -192,35 +204,38 @@ impl Removal<'_> {
                     },
                 ],
                 deletion: Deletion::WithWorkers,
-                record: Record::Counted(match purpose {
+                reporting: Reporting::Counted(match purpose {
                     ReclaimPurpose::Competitor(_) | ReclaimPurpose::OtherWorkloads => {
                         Intervention::ReclaimForCompetitor
                     }
                     ReclaimPurpose::OtherDomain => Intervention::ReclaimForOtherDomain,
                 }),
             },
-            // The pod may have become ready since. Test: `group_that_cannot_serve_gives_way`.
+            // Verify the unready pod, because it may have become ready since it was cached.
+            // Test: `group_that_cannot_serve_is_deleted_to_reclaim_its_capacity`.
             Self::ReclaimNonServing { unready, .. } => Rule {
                 guards: vec![Guard::SetUnchanged, Guard::PodUnchanged(unready)],
                 deletion: Deletion::WithWorkers,
-                record: Record::Counted(Intervention::ReclaimForCompetitor),
+                reporting: Reporting::Counted(Intervention::ReclaimForCompetitor),
             },
-            // The reconcile also checks the spec first, as for any step of a rollout.
+            // The LeaderWorkerSet needs no guard here, because the caller verifies it before every
+            // step of a rollout.
             Self::BlocksRollout(sts) => Rule {
                 guards: vec![Guard::WorkloadUnchanged(sts)],
                 deletion: Deletion::IfUnchanged,
-                record: Record::Logged(Reason::GroupBlocksRollout),
+                reporting: Reporting::Logged(Reason::GroupBlocksRollout),
             },
             Self::ScaledDown(sts) => Rule {
                 guards: vec![Guard::WorkloadUnchanged(sts)],
                 deletion: Deletion::IfUnchanged,
-                record: Record::Logged(Reason::GroupScaledDown),
+                reporting: Reporting::Logged(Reason::GroupScaledDown),
             },
-            // An unchanged leader is still gated, so no work is lost.
+            // No guard is needed. If the leader is unchanged, it is still gated, so no work is
+            // lost.
             Self::QuotaNeeded => Rule {
                 guards: vec![],
                 deletion: Deletion::IfUnchanged,
-                record: Record::Logged(Reason::QuotaNeeded),
+                reporting: Reporting::Logged(Reason::QuotaNeeded),
             },
             Self::Unreachable(pod, state) => Rule {
                 guards: pod
@@ -233,48 +248,48 @@ impl Removal<'_> {
                     ])
                     .collect(),
                 deletion: Deletion::Force,
-                record: Record::Logged(Reason::PodUnreachable),
+                reporting: Reporting::Logged(Reason::PodUnreachable),
             },
-            // The leader must be unchanged, because this deletion would override a later request to
-            // orphan its dependents.
+            // The leader must be unchanged, so that this cannot override a later deletion with
+            // `--cascade=orphan`.
             Self::WorkerStsHeldByFinalizer => Rule {
                 guards: vec![],
                 deletion: Deletion::IfUnchanged,
-                record: Record::Logged(Reason::WorkerStsHeldByFinalizer),
+                reporting: Reporting::Logged(Reason::WorkerStsHeldByFinalizer),
             },
         }
     }
 
-    /// Builds the guards, and then the deletion of each of the `leaders` of `lws`.
+    /// Builds the checks against the API server, followed by the deletion of each of the `leaders`.
     ///
-    /// A failed step aborts the reconcile. A caller that chooses another error policy must still
-    /// skip the deletions after a failed guard.
+    /// A failed step aborts the reconcile. A caller that changes the error policy must still skip
+    /// the deletions after a failed check.
     pub fn steps(&self, lws: &Lws, leaders: &[&Pod]) -> Vec<Step> {
         let mut steps = self.guards(lws);
         steps.extend(self.deletions(lws, leaders, None));
         steps
     }
 
-    /// Builds the checks that must precede the deletion of any pod.
+    /// Builds the checks against the API server that must pass before any pod is deleted.
     pub fn guards(&self, lws: &Lws) -> Vec<Step> {
         let rule = self.rule();
-        let reason = match &rule.record {
-            Record::Counted(intervention) => intervention.reason(),
-            Record::Logged(reason) => *reason,
+        let reason = match &rule.reporting {
+            Reporting::Counted(intervention) => intervention.reason(),
+            Reporting::Logged(reason) => *reason,
         };
         rule.guards.iter().map(|it| it.step(lws, reason)).collect()
     }
 
-    /// Builds the deletions that follow the [guards](Self::guards). A grace period in `seconds`
-    /// replaces that of the pod spec.
+    /// Builds the deletion of each leader, to be run after the [guards](Self::guards). `seconds`
+    /// overrides the grace period of the pod spec.
     pub fn deletions(&self, lws: &Lws, leaders: &[&Pod], seconds: Option<u32>) -> Vec<Step> {
         let rule = self.rule();
         let mut steps = Vec::new();
         for leader in leaders {
             let intent = rule.deletion.intent(leader, seconds);
-            let step = match &rule.record {
-                Record::Counted(intervention) => Step::intervene(intervention.clone(), intent),
-                Record::Logged(reason) => Step::new(*reason, intent),
+            let step = match &rule.reporting {
+                Reporting::Counted(intervention) => Step::intervene(intervention.clone(), intent),
+                Reporting::Logged(reason) => Step::new(*reason, intent),
             };
             let event = self.event(lws, leader).map(|event| event.related(*leader));
             steps.push(
@@ -285,8 +300,9 @@ impl Removal<'_> {
         steps
     }
 
-    /// Returns the pod failure behind the removal, if there is one. An eviction can be refused, so
-    /// it is reported only once the leader is terminating.
+    /// Returns the pod failure to report for this removal, if any. Returns `None` for
+    /// `WorkerReplaced`, because the API server may refuse that eviction. It is reported once the
+    /// leader is terminating.
     pub fn cause(&self) -> Option<&PodFailureCause> {
         match self {
             Self::PodFailed(cause) | Self::LeaderExited(cause) | Self::NodeLost(cause, _) => {
@@ -348,13 +364,15 @@ impl Removal<'_> {
                 let purpose = match purpose {
                     ReclaimPurpose::Competitor(other) => {
                         format!(
-                            "free its {capacity} for other partial groups, such as that of {other}"
+                            "free its {capacity} for other partially scheduled groups, such as \
+                             that of {other}"
                         )
                     }
                     ReclaimPurpose::OtherDomain => "try another topology domain".to_owned(),
                     ReclaimPurpose::OtherWorkloads => {
                         format!(
-                            "free its {capacity} for other workloads, because it is only a spare"
+                            "free its {capacity} for other workloads, because it is only a surge \
+                             group"
                         )
                     }
                 };
@@ -365,8 +383,8 @@ impl Removal<'_> {
             }
             Self::ReclaimNonServing { waiting, .. } => {
                 let note = format!(
-                    "Group {index} cannot serve, deleted leader pod {name} to free its room for \
-                     {waiting}"
+                    "Group {index} cannot serve, deleted leader pod {name} to free its capacity \
+                     for {waiting}"
                 );
                 normal("GroupReclaimed", note)
             }
@@ -396,7 +414,8 @@ impl Removal<'_> {
                 let note = format!("Deleted leader pod {name}, because its group was scaled down");
                 normal("GroupsProgressing", note)
             }
-            // The leader is already terminating, and an earlier event has reported the cause.
+            // No event is needed: the leader is already terminating, and an earlier event reported
+            // why.
             Self::WorkerStsHeldByFinalizer => None,
         }
     }
@@ -431,7 +450,8 @@ impl Deletion {
 }
 
 impl Guard<'_> {
-    /// Builds the check. `reason` is that of the write that depends on it.
+    /// Builds the step that verifies this guard. `reason` is the log reason of the deletion that
+    /// follows.
     fn step(self, lws: &Lws, reason: Reason) -> Step {
         match self {
             Self::SetUnchanged => check_owner(Kind::LeaderWorkerSet, &lws.meta),
@@ -451,7 +471,7 @@ impl Guard<'_> {
     }
 }
 
-/// Checks that a node is still in the cached `state`.
+/// Builds the step that asks the API server whether a node is still in the cached `state`.
 pub(super) fn verify_node(name: &str, state: NodeState) -> Step {
     let node = Target::new(Kind::Node, ObjectKey::new("", name));
     Step::new(
@@ -460,8 +480,9 @@ pub(super) fn verify_node(name: &str, state: NodeState) -> Step {
     )
 }
 
-/// Checks that the cached `failurePolicy` is current, before a write that it alone justifies. If it
-/// is not, the watch event of the new policy triggers the next reconcile.
+/// Builds the step that verifies that the cached `failurePolicy` is current. Use it before a write
+/// that only the policy justifies. If the check fails, the watch event for the new policy triggers
+/// another reconcile.
 // Tests: `action_of_an_outdated_rule_is_not_recorded`, `outdated_policy_force_deletes_no_pod`.
 pub(super) fn verify_failure_policy(lws: &Lws) -> Step {
     let requirement = Requirement::FailurePolicy {
@@ -472,8 +493,8 @@ pub(super) fn verify_failure_policy(lws: &Lws) -> Step {
     Step::new(Reason::OwnerCheck, intent)
 }
 
-/// Builds the check that several nodes may mount a PersistentVolumeClaim. It is read from the API
-/// server, because only claims from `volumeClaimTemplates` are cached.
+/// Builds the step that verifies that several nodes may mount a PersistentVolumeClaim. The claim is
+/// read from the API server, because only claims from `volumeClaimTemplates` are cached.
 // Test: `force_deletion_follows_checks_of_all_claims_and_the_node`.
 fn verify_claim(lws: &Lws, pod: &Pod, claim: &str) -> Step {
     let target = Target::new(Kind::PersistentVolumeClaim, pod.key().sibling(claim));

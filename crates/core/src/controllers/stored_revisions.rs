@@ -1,4 +1,5 @@
-//! Finds the ControllerRevisions of a LeaderWorkerSet (LWS), and restores the spec that one stores.
+//! Finds the ControllerRevisions of a LeaderWorkerSet (LWS), and restores the spec that is stored
+//! in a revision.
 
 use std::sync::Arc;
 
@@ -44,7 +45,8 @@ struct StoredTemplates {
     worker_template: Option<PodTemplate>,
 }
 
-/// Returns the newest eligible revision with `key`.
+/// Returns the newest ControllerRevision with the revision hash `key` that the LeaderWorkerSet
+/// controls or can adopt.
 pub(super) fn by_key<'a>(
     revisions: impl IntoIterator<Item = &'a Arc<Revision>>,
     lws_uid: &Uid,
@@ -113,9 +115,9 @@ pub(super) fn restore(lws: &Lws, revision: &Revision) -> Result<LeaderWorkerSetS
 
 /// Returns the `placementPolicy` of a revision.
 ///
-/// Revisions written by upstream v1.0.0 do not record it. The policy is then read from `leader`,
-/// the annotations of a leader or leader template of that revision, so that a migration restarts
-/// nothing. Without those annotations, the live placement is assumed.
+/// Upstream v1.0.0 does not store the policy in its revisions. For those, it is read from `leader`
+/// (the annotations of a leader pod or template of that revision), so that a migration restarts
+/// nothing. If `leader` is `None`, the policy in the current spec is assumed.
 // Test: `revision_without_recorded_placement_is_compared_by_its_leaders`.
 pub(super) fn placement_of(
     lws: &Lws,
@@ -134,7 +136,8 @@ pub(super) fn placement_of(
     let group = StoredTemplates::deserialize(stored.leader_worker_template?).ok();
     let template = group.and_then(|group| group.leader_template.or(group.worker_template));
     let in_template = template.unwrap_or_default().annotations();
-    // A value from the user's own pod template was not set through the LWS's placement.
+    // Ignore an annotation that the user wrote in the pod template, because it did not come from
+    // `placementPolicy`. Keep it if it equals the current policy.
     let level = |key: &str, live: Option<&str>| {
         let in_template = in_template.get(key).map(String::as_str);
         leader

@@ -1,5 +1,5 @@
-//! Writes changes of the policies into the annotation `overrides`, so that admission has no
-//! objection.
+//! Builds a value of the `overrides` annotation that contains the advised changes and passes
+//! admission without a warning.
 
 use lws_api::template::PodTemplate;
 use serde::Serialize;
@@ -10,7 +10,8 @@ use crate::admission::set::lws::startup_probe_seconds;
 use crate::model::Kind;
 use crate::model::json::raw;
 
-/// The recommended annotation `overrides` if there is room for one more group of each role.
+/// The recommended `overrides` annotation if the cluster has free capacity for one more group of
+/// each role.
 pub const OVERRIDES_WITH_CAPACITY: &str = "\
 failurePolicy: {startupDeadlineSeconds: 3600}
 disruptionPolicy: {waitForReplacementSeconds: 720}
@@ -18,7 +19,7 @@ capacityPolicy: {}
 rolloutStrategy: {rollingUpdateConfiguration: {maxSurge: 1, maxUnavailable: 0}}
 progressDeadlineSeconds: 4200
 ";
-/// The recommended annotation `overrides` on a full cluster, and under Kueue.
+/// The recommended `overrides` annotation on a full cluster, and under Kueue.
 pub const OVERRIDES_WITHOUT_CAPACITY: &str = "\
 failurePolicy: {startupDeadlineSeconds: 3600}
 disruptionPolicy: {}
@@ -26,16 +27,16 @@ capacityPolicy: {}
 ";
 /// The `waitForReplacementSeconds` in [`OVERRIDES_WITH_CAPACITY`].
 pub const WAIT_SECONDS: i64 = 720;
-/// Its `startupDeadlineSeconds`.
+/// The `startupDeadlineSeconds` in both recommended annotations.
 const STARTUP_SECONDS: i64 = 3600;
-/// The seconds by which its `progressDeadlineSeconds` exceeds that.
+/// The seconds by which the advised `progressDeadlineSeconds` exceeds `startupDeadlineSeconds`.
 const PROGRESS_MARGIN_SECONDS: i64 = 600;
 
-/// A change of the fields that restart no pod.
+/// An advised change to the settings of a set. None of these changes restarts a pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "change", rename_all = "camelCase")]
-pub enum Change {
-    /// Add the three policies to a set that has none.
+pub enum PolicyChange {
+    /// Add `failurePolicy`, `disruptionPolicy` and `capacityPolicy` to a set that has none of them.
     AddPolicies,
     /// Let drains stop only one group at a time.
     LimitEvictions,
@@ -43,7 +44,7 @@ pub enum Change {
     AllowEviction,
     /// Set or raise `waitForReplacementSeconds`.
     WaitForReplacement {
-        /// A value that covers the time to load, as far as that is known.
+        /// The new value, which covers the model's load time if that time is known.
         seconds: i64,
     },
     /// Set `maxSurge: 1` and `maxUnavailable: 0`.
@@ -54,15 +55,17 @@ pub enum Change {
     UpdateOneSlice,
 }
 
-impl Change {
-    /// Returns the change to a wait that covers the time to load, and shortens that of no role.
+impl PolicyChange {
+    /// Returns a change that makes `waitForReplacementSeconds` cover the model's load time. The new
+    /// value is never lower than the current value of any role.
     pub(super) fn wait(set: &Set<'_>) -> Self {
         let current = set.units.iter().filter_map(Unit::wait_seconds);
         let seconds = current.chain(long_load(set)).fold(WAIT_SECONDS, i64::max);
         Self::WaitForReplacement { seconds }
     }
 
-    /// Returns whether the annotation can make this change, although it applies to every role.
+    /// Returns whether this change is valid for every role. Only then can the `overrides`
+    /// annotation make the change, because the annotation applies to all roles.
     pub(super) fn suits_all_roles(self, set: &Set<'_>) -> bool {
         let mut units = set.all_units();
         match self {
@@ -73,7 +76,7 @@ impl Change {
             Self::WaitForReplacement { .. } => {
                 let wait = "/disruptionPolicy/waitForReplacementSeconds";
                 let overridden = set.overrides.as_ref().and_then(|it| it.pointer(wait));
-                overridden.is_some() || units.all(Unit::can_move)
+                overridden.is_some() || units.all(Unit::supports_surge_eviction)
             }
             Self::Surge | Self::RollInPlace => !units.any(|unit| unit.has_own_limits),
         }
@@ -101,8 +104,9 @@ impl Change {
     }
 }
 
-/// Returns the set's annotation with the `changes`, and with the deadlines that those need.
-pub(super) fn with_changes(set: &Set<'_>, changes: &[Change]) -> String {
+/// Returns the set's `overrides` annotation with the `changes` applied. Also adds or raises the
+/// startup and progress deadlines where necessary.
+pub(super) fn with_changes(set: &Set<'_>, changes: &[PolicyChange]) -> String {
     let mut fields = set.overrides.clone().unwrap_or_else(|| json!({}));
     for change in changes {
         json_patch::merge(&mut fields, &change.fields());
@@ -118,7 +122,8 @@ pub(super) fn with_changes(set: &Set<'_>, changes: &[Change]) -> String {
     to_yaml(&fields)
 }
 
-/// Formats the keys of the annotation as YAML with one key per line, and without a single quote.
+/// Formats `fields` as YAML with one top-level key per line. The text contains no single quote, so
+/// a shell command can quote it.
 pub(super) fn to_yaml(fields: &Value) -> String {
     let mut entries = Vec::from_iter(fields.as_object().into_iter().flatten());
     entries.sort_by_key(|(key, _)| {
@@ -130,19 +135,21 @@ pub(super) fn to_yaml(fields: &Value) -> String {
     lines.collect()
 }
 
-/// Returns the seconds to allow for loading a model for which [`WAIT_SECONDS`] are too few.
+/// Returns the seconds to allow for loading the model, or `None` unless the observed load time
+/// exceeds [`WAIT_SECONDS`].
 fn long_load(set: &Set<'_>) -> Option<i64> {
     let load = set.units.iter().filter_map(Unit::load_seconds).max()?;
-    // Add a quarter, and round up to minutes. A node without the model in its cache is slower.
+    // Add 25% and round up to minutes, because a node that has not cached the model is slower.
     (load > WAIT_SECONDS).then_some((load + load / 4) / 60 * 60 + 60)
 }
 
-/// Returns the `startupDeadlineSeconds` to add or to raise, unless a role could not use it.
-fn startup_deadline(set: &Set<'_>, changes: &[Change]) -> Option<i64> {
+/// Returns the new `startupDeadlineSeconds`, or `None` if no change is needed or if the value would
+/// be invalid for a role.
+fn startup_deadline(set: &Set<'_>, changes: &[PolicyChange]) -> Option<i64> {
     let probes = set.all_units().map(seconds_for_probes);
     let needed = probes.chain(long_load(set)).max()?;
     let current = startup_deadlines(set);
-    let seconds = if changes.contains(&Change::AddPolicies) {
+    let seconds = if changes.contains(&PolicyChange::AddPolicies) {
         needed.max(STARTUP_SECONDS)
     } else if current.iter().any(|&seconds| seconds < needed) {
         current.into_iter().fold(needed, i64::max)
@@ -150,7 +157,8 @@ fn startup_deadline(set: &Set<'_>, changes: &[Change]) -> Option<i64> {
         return None;
     };
     let suits = |unit: &Unit<'_>| {
-        // The annotation cannot raise the progress deadline that a role has in its own spec.
+        // The startup deadline must not exceed a role's own `progressDeadlineSeconds`, which the
+        // annotation cannot raise.
         let own = unit.spec.progress_deadline_seconds;
         let is_too_late = set.subject.kind == Kind::DisaggregatedSet
             && own.is_some_and(|it| i64::from(it) < seconds);
@@ -160,8 +168,13 @@ fn startup_deadline(set: &Set<'_>, changes: &[Change]) -> Option<i64> {
     (is_valid && set.all_units().all(suits)).then_some(seconds)
 }
 
-/// Returns the `progressDeadlineSeconds` to add for a surge, or to raise for a slow start.
-fn progress_deadline(set: &Set<'_>, changes: &[Change], new_startup: Option<i64>) -> Option<i64> {
+/// Returns the new `progressDeadlineSeconds`, or `None` if no change is needed. A deadline is added
+/// along with `maxSurge`, and an existing deadline is raised if groups may start too slowly for it.
+fn progress_deadline(
+    set: &Set<'_>,
+    changes: &[PolicyChange],
+    new_startup: Option<i64>,
+) -> Option<i64> {
     let spec = &set.subject.object["spec"];
     let startup = new_startup.or(startup_deadlines(set).into_iter().max());
     let start = startup.max(long_load(set));
@@ -169,7 +182,7 @@ fn progress_deadline(set: &Set<'_>, changes: &[Change], new_startup: Option<i64>
         Some(current) => {
             Some(current) < start.max(new_startup.map(|it| it + PROGRESS_MARGIN_SECONDS))
         }
-        None => changes.contains(&Change::Surge),
+        None => changes.contains(&PolicyChange::Surge),
     };
     let of_roles = set.all_units().filter_map(|it| it.spec.min_ready_seconds);
     let longest = of_roles
@@ -188,7 +201,8 @@ fn startup_deadlines(set: &Set<'_>) -> Vec<i64> {
     deadlines.map(i64::from).collect()
 }
 
-/// Returns the shortest startup deadline that lets every probe of a unit have its say.
+/// Returns the shortest startup deadline that expires after all startup probes and after the
+/// initial delays of all readiness probes.
 fn seconds_for_probes(unit: &Unit<'_>) -> i64 {
     let templates = &unit.spec.leader_worker_template;
     let pods = [templates.leader_template(), &templates.worker_template];

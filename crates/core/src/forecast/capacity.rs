@@ -1,4 +1,4 @@
-//! Estimates whether further groups fit, by putting each pod on the first node that can take it.
+//! Estimates whether additional groups fit, by placing each pod on the first node that can take it.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -6,32 +6,33 @@ use std::rc::Rc;
 
 use lws_api::names::label;
 
-use super::needs::{Amounts, Cluster, GroupNeeds, Nodes, PodNeeds, requests_of};
+use super::needs::{Cluster, GroupNeeds, Nodes, PodNeeds, ResourceAmounts, requests_of};
 use super::quota;
 use super::set::{Set, Unit, label_of, node_of};
-use super::verdict::{Capacity, Shortfall, UnknownReason};
+use super::verdict::{Capacity, MissingCapacity, UnknownReason};
 
-/// The room for everything that an event can ask for.
+/// The estimates of free capacity for the groups that a rollout, a drain or a lost node would add.
 pub(super) struct Capacities {
-    /// One more group of each unit, in one slice at a time.
+    /// Whether one more group of each role and sub-role fits, in one slice at a time.
     pub each_unit: Capacity,
-    /// The same in all slices that a rollout updates at once.
+    /// Like `each_unit`, but for all slices that a rollout updates at once.
     pub each_unit_at_once: Capacity,
-    /// One more group of each unit that [needs one](Unit::needs_added_group) in a rollout, in one
-    /// slice at a time.
+    /// Like `each_unit`, but only for the roles that [need a surge group](Unit::needs_added_group)
+    /// to keep serving during a rollout.
     pub rollout: Capacity,
-    /// The same in all slices that a rollout updates at once.
+    /// Like `rollout`, but for all slices that a rollout updates at once.
     pub rollout_at_once: Capacity,
-    /// For each unit of the set, the room without one of its nodes.
+    /// For each entry of `Set::units`, the free capacity after one of its nodes is drained or lost.
     pub without_node: Vec<CapacityWithoutNode>,
 }
 
-/// The room that is left if a node is drained or lost.
+/// The free capacity that remains after a node is drained or lost.
 #[derive(Clone)]
 pub(super) struct CapacityWithoutNode {
-    /// For a whole group beside the old one.
+    /// Whether a whole surge group fits while the old group still runs.
     pub surge_group: Capacity,
-    /// For the pods of that node. The rest of their group can reuse its nodes and its quota.
+    /// Whether the pods of the removed node fit elsewhere. The other pods of their group reuse
+    /// their current nodes, and the group reuses its quota.
     pub replacement: Capacity,
 }
 
@@ -77,7 +78,7 @@ impl Capacities {
     }
 }
 
-/// A further group, and its slice.
+/// An additional group, and the index of its slice.
 type Added<'a> = (&'a GroupNeeds<'a>, u64);
 
 struct Estimator<'a> {
@@ -85,22 +86,24 @@ struct Estimator<'a> {
     cluster: &'a Cluster,
     nodes: &'a Nodes<'a>,
     needs: &'a [GroupNeeds<'a>],
-    /// The domain of each slice that is confined to one, and has pods.
+    /// The topology domain of each slice, if `placementPolicy` limits a slice to one domain and the
+    /// slice has scheduled pods.
     slice_domains: BTreeMap<u64, &'a str>,
-    /// The desired groups that do not exist yet, as for a manifest. They get their room first.
+    /// The desired groups that do not exist yet, for example because the manifest is not applied.
+    /// They are placed before any additional group.
     missing: Vec<Added<'a>>,
-    /// The room that is left after those.
+    /// The free capacity after the `missing` groups are placed.
     free: Free<'a>,
 }
 
 impl<'a> Estimator<'a> {
-    /// Fails if not even the desired groups fit.
+    /// Places the desired groups that do not exist yet. Fails if they do not fit.
     fn new(
         set: &'a Set<'a>,
         cluster: &'a Cluster,
         nodes: &'a Nodes<'a>,
         needs: &'a [GroupNeeds<'a>],
-    ) -> Result<Self, Shortfall> {
+    ) -> Result<Self, MissingCapacity> {
         let (mut slice_domains, mut missing) = (BTreeMap::new(), Vec::new());
         for group in needs {
             for slice in 0..set.slices {
@@ -129,7 +132,8 @@ impl<'a> Estimator<'a> {
         Ok(estimator)
     }
 
-    /// Returns the room for one more group of each wanted unit, in `at_once` slices at a time.
+    /// Estimates whether one more group fits for each role that `is_wanted` selects, in `at_once`
+    /// slices at a time.
     fn in_slices(&self, at_once: u64, is_wanted: impl Fn(&Unit<'_>) -> bool) -> Capacity {
         let mut capacity = Capacity::Yes;
         for first in self
@@ -147,8 +151,9 @@ impl<'a> Estimator<'a> {
         capacity
     }
 
-    /// Returns the room without that node of a unit whose absence costs most: the one with the most
-    /// pods of the set, and then with the most room of its own.
+    /// Estimates the free capacity after one of the role's nodes is removed. Assumes the worst
+    /// case: the node with the most pods of the set, and among those the node with the most free
+    /// capacity.
     fn without_node(&self, group: &'a GroupNeeds<'a>) -> CapacityWithoutNode {
         let (mut surge_group, mut replacement) = (Capacity::Yes, Capacity::Yes);
         for slice in self.distinct_slices() {
@@ -202,7 +207,8 @@ impl<'a> Estimator<'a> {
             .collect()
     }
 
-    /// Returns the slices that differ in their room. All are alike unless each has its own domain.
+    /// Returns the slices that need their own estimate. Slice 0 represents all slices, unless each
+    /// slice is limited to one topology domain.
     fn distinct_slices(&self) -> std::ops::Range<u64> {
         match self.set.slice_topology {
             Some(_) => 0..self.set.slices,
@@ -217,7 +223,7 @@ impl<'a> Estimator<'a> {
         }
     }
 
-    /// Lists the nodes with room that a slice may use.
+    /// Lists the nodes with free capacity that a slice may use.
     fn nodes_for(&self, free: &Free<'a>, slice: u64) -> Vec<&'a str> {
         let nodes = free.resources.keys().copied();
         nodes.filter(|node| self.is_in_slice(node, slice)).collect()
@@ -235,7 +241,8 @@ impl<'a> Estimator<'a> {
         quota::check(self.cluster.quotas.as_deref(), &Vec::from_iter(all))
     }
 
-    /// Returns the verdict on groups that fit as far as the estimate can tell.
+    /// Returns `Yes` for groups that were placed successfully, or `Unknown` if a group has a
+    /// constraint that the estimate does not model.
     fn yes_unless_unknown(&self, groups: &[Added<'a>]) -> Capacity {
         for (group, slice) in groups {
             if let Some(reason) = group.unknown_reason {
@@ -250,8 +257,8 @@ impl<'a> Estimator<'a> {
         Capacity::Yes
     }
 
-    /// Places the groups, those with the largest pods first, and returns what is left.
-    fn place(&self, mut free: Free<'a>, groups: &[Added<'a>]) -> Result<Free<'a>, Shortfall> {
+    /// Places the groups, starting with the largest pods, and returns the remaining free capacity.
+    fn place(&self, mut free: Free<'a>, groups: &[Added<'a>]) -> Result<Free<'a>, MissingCapacity> {
         let mut groups = groups.to_vec();
         groups.sort_by_key(|(group, _)| Reverse(group.pods.first().map(PodNeeds::size)));
         for (group, slice) in groups {
@@ -260,11 +267,11 @@ impl<'a> Estimator<'a> {
             if let Some(topology) = group.unit.topology() {
                 if !self.take_domain(&mut free, &pods, topology, &nodes) {
                     let topology = topology.to_owned();
-                    return Err(Shortfall::Domain { role, topology });
+                    return Err(MissingCapacity::Domain { role, topology });
                 }
             } else if let Err(fitting) = free.take(&pods, &nodes) {
                 let largest = group.pods.first().map(|it| it.devices.clone());
-                return Err(Shortfall::Nodes {
+                return Err(MissingCapacity::Nodes {
                     role,
                     pods: group.unit.workers() + 1,
                     fitting,
@@ -275,7 +282,8 @@ impl<'a> Estimator<'a> {
         Ok(free)
     }
 
-    /// Places the pods of a group in a domain that has no other, and returns whether one was found.
+    /// Places the pods of a group in a topology domain that contains no other group. Returns
+    /// whether such a domain was found.
     fn take_domain(
         &self,
         free: &mut Free<'a>,
@@ -300,12 +308,13 @@ impl<'a> Estimator<'a> {
     }
 }
 
-/// The room that is left on the nodes that the set could use.
+/// The free capacity on the nodes that the set could use.
 #[derive(Clone)]
 struct Free<'a> {
-    /// The unrequested resources of each node that had room for a pod. Copies share them.
-    resources: BTreeMap<&'a str, Rc<Amounts>>,
-    /// The topology keys and domains that have a pod of any group in the namespace.
+    /// The unrequested resources of each node that could initially fit a pod of the set. `Rc` makes
+    /// cloning this map cheap.
+    resources: BTreeMap<&'a str, Rc<ResourceAmounts>>,
+    /// The pairs of topology key and domain that contain a pod of any group in the namespace.
     occupied: BTreeSet<(&'a str, &'a str)>,
 }
 
@@ -349,10 +358,10 @@ impl<'a> Free<'a> {
         self.resources.get(node).map_or(0, |free| pods.slots(free))
     }
 
-    /// Takes the resources for the given number of each kind of pod from these `nodes`. If not
-    /// all fit, it takes nothing and returns the number of those that do.
+    /// Reserves resources on `nodes` for the given number of pods of each template. If not all pods
+    /// fit, reserves nothing and returns the number of pods that would fit as the error.
     fn take(&mut self, pods: &[(&'a PodNeeds<'a>, u64)], nodes: &[&'a str]) -> Result<(), u64> {
-        let mut changed: BTreeMap<&'a str, Rc<Amounts>> = BTreeMap::new();
+        let mut changed: BTreeMap<&'a str, Rc<ResourceAmounts>> = BTreeMap::new();
         let (mut fitting, mut is_complete) = (0, true);
         for &(needs, count) in pods {
             let mut left = count;
@@ -365,7 +374,7 @@ impl<'a> Free<'a> {
                 };
                 let taken = needs.slots(free).min(left);
                 if taken > 0 {
-                    let mut free = Amounts::clone(free);
+                    let mut free = ResourceAmounts::clone(free);
                     subtract(&mut free, &needs.requests, taken);
                     changed.insert(name, Rc::new(free));
                     left -= taken;
@@ -382,7 +391,7 @@ impl<'a> Free<'a> {
     }
 }
 
-fn subtract(free: &mut Amounts, requests: &Amounts, pods: u64) {
+fn subtract(free: &mut ResourceAmounts, requests: &ResourceAmounts, pods: u64) {
     for (resource, amount) in requests {
         if let Some(left) = free.get_mut(resource) {
             *left = left.saturating_sub(amount.saturating_mul(pods.into()));

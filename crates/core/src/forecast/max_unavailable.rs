@@ -1,7 +1,8 @@
-//! Builds the patch that lets a rollout continue if it waits for the capacity of its old groups.
+//! Builds the patch that unblocks a rollout whose new groups need the capacity of its old groups.
 //!
-//! The controllers decide which limits block a rollout, and name them in the conditions of the
-//! set. This module finds the place where each of these limits has to be changed.
+//! The controllers decide which `maxUnavailable` limits block a rollout, and name them in the set's
+//! conditions. This module finds where to change each limit: in the spec or in the `overrides`
+//! annotation.
 
 use jiff::Timestamp;
 use json_patch::Patch;
@@ -30,16 +31,16 @@ struct FieldChange {
     /// The JSON pointer to the field within `owner`.
     field: &'static str,
     value: u64,
-    /// Whether the annotation `overrides` wins over this field if it has the same key.
+    /// Whether the `overrides` annotation can set this field, and then takes precedence.
     is_overridable: bool,
 }
 
 /// Returns the JSON patch that raises `maxUnavailable` as the conditions of a stored `set` advise.
 /// Returns `None` if they give no such advice, or if the status is out of date.
 ///
-/// If the annotation `overrides` sets a field, the patch changes the annotation, because admission
+/// If the `overrides` annotation sets a field, the patch changes the annotation, because admission
 /// would undo a change of the spec. If the rollout has missed its progress deadline, the patch also
-/// extends the deadline, because such a rollout replaces no group.
+/// extends the deadline, because the rollout would otherwise replace no more groups.
 pub fn raise_max_unavailable(kind: Kind, set: &Value, now: Timestamp) -> Option<Patch> {
     if raw(set, "/status/observedGeneration") != raw(set, "/metadata/generation") {
         return None;
@@ -61,10 +62,11 @@ fn messages(set: &Value) -> impl Iterator<Item = &str> {
     conditions.map(|condition| str_at(condition, "/message"))
 }
 
-/// Returns the limits with which a LeaderWorkerSet replaces its groups in place.
+/// Returns the changes to `maxSurge: 0` and `maxUnavailable: 1`, if a condition of the
+/// LeaderWorkerSet advises them.
 fn lws_limits(set: &Value) -> Option<Vec<FieldChange>> {
     let spec: LeaderWorkerSetSpec = serde_json::from_value(raw(set, "/spec").clone()).ok()?;
-    // The limits of a child are those of its DisaggregatedSet.
+    // Never patch a child of a DisaggregatedSet, because its parent sets its limits.
     let mut owners = list_at(set, "/metadata/ownerReferences").iter();
     if owners.any(|owner| owner["kind"] == Kind::DisaggregatedSet.name())
         || RolloutLimits::from_spec(&spec).ok()?.max_unavailable > 0
@@ -113,8 +115,8 @@ fn ds_limits(set: &Value) -> Option<Vec<FieldChange>> {
 }
 
 /// If the rollout has missed its progress deadline, raises each `progressDeadlineSeconds` so that
-/// at least its current value remains from `now`. The new value is a multiple of the current one,
-/// so that the patch does not change every second.
+/// the rollout gets at least one more full period from `now`. The new value is a multiple of the
+/// current value, so that the patch does not change every second.
 fn extended_deadlines(set: &Value, now: Timestamp) -> Option<Vec<FieldChange>> {
     let mut conditions = list_at(set, "/status/conditions").iter();
     if !conditions.any(|condition| condition["reason"] == DEADLINE_EXCEEDED) {
@@ -139,11 +141,12 @@ fn extended_deadlines(set: &Value, now: Timestamp) -> Option<Vec<FieldChange>> {
     Some(owners.filter_map(extend).collect())
 }
 
-/// Returns `set` with each change made in the annotation `overrides` or in the spec.
+/// Returns a copy of `set` with the changes applied. A field is changed in the `overrides`
+/// annotation if the annotation sets it, and otherwise in the spec.
 fn with_changes(kind: Kind, set: &Value, mut changes: Vec<FieldChange>) -> Value {
     let stored_keys = overrides::keys(kind, set).unwrap_or_default();
     let (mut changed, mut keys) = (set.clone(), stored_keys.clone());
-    // The annotation has one value for all roles, so the highest value is written last.
+    // The annotation has one value for all roles. Write the highest value last, so that it wins.
     changes.sort_by_key(|change| change.value);
     for change in changes {
         if change.is_overridable

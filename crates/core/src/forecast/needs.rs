@@ -1,4 +1,4 @@
-//! Finds the needs of a further group, and the nodes that could take its pods.
+//! Computes what an additional group requires, and which nodes could run its pods.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,9 +22,9 @@ const ANTI_AFFINITY: &str =
     "/spec/affinity/podAntiAffinity/requiredDuringSchedulingIgnoredDuringExecution";
 
 /// Amounts by resource name, in units of 10^-9.
-pub(super) type Amounts = BTreeMap<String, i128>;
+pub(super) type ResourceAmounts = BTreeMap<String, i128>;
 
-/// The objects that decide whether there is room, as JSON.
+/// The Kubernetes objects from which free capacity is estimated, as JSON.
 #[derive(Clone, Debug, Default)]
 pub struct Cluster {
     /// All nodes.
@@ -33,18 +33,18 @@ pub struct Cluster {
     pub pods: Vec<Value>,
     /// The ResourceQuotas of the set's namespace, or `None` if they could not be listed.
     pub quotas: Option<Vec<Value>>,
-    /// The PersistentVolumeClaims of the set's namespace, as far as they are known.
+    /// The PersistentVolumeClaims of the set's namespace. May be incomplete.
     pub claims: Vec<Value>,
-    /// The PersistentVolumes, as far as they are known.
+    /// The PersistentVolumes. May be incomplete.
     pub volumes: Vec<Value>,
 }
 
 /// The nodes of a cluster.
 pub(super) struct Nodes<'a> {
     by_name: BTreeMap<&'a str, &'a Value>,
-    /// Those that accept new pods.
+    /// The nodes that accept new pods.
     open: Vec<(&'a Value, Node)>,
-    /// The anti-affinity of their pods, as far as it can reach the namespace of the set.
+    /// The required anti-affinity terms of existing pods that can apply to the set's namespace.
     repulsions: Vec<Repulsion<'a>>,
 }
 
@@ -53,7 +53,7 @@ struct Repulsion<'a> {
     topology: &'a str,
     domain: &'a str,
     selector: PodSelector,
-    /// The pod belongs to the set.
+    /// Whether the pod that has this term belongs to the set.
     is_own: bool,
 }
 
@@ -90,7 +90,7 @@ impl<'a> Nodes<'a> {
     }
 
     /// Returns the allocatable resources of the node with this name.
-    pub fn allocatable(&self, node: &str) -> Amounts {
+    pub fn allocatable(&self, node: &str) -> ResourceAmounts {
         let node = self.by_name.get(node);
         node.map(|it| amounts(raw(it, "/status/allocatable")))
             .unwrap_or_default()
@@ -108,10 +108,11 @@ impl<'a> Nodes<'a> {
     }
 }
 
-/// Decodes a node, unless it is cordoned, not ready, or tainted for its state, as under pressure.
+/// Decodes a node. Returns `None` if the node is cordoned, is not ready, or has a taint for a node
+/// condition such as memory pressure.
 fn if_open(object: &Value) -> Option<Node> {
     let node = Node::from(serde_json::from_str::<WireNode>(&object.to_string()).ok()?);
-    // `Node::taints` leaves out those that describe a state.
+    // `Node::taints` omits the taints for node conditions, so detect them by comparing the counts.
     let taints = list_at(object, "/spec/taints").iter();
     let repelling = taints
         .filter(|it| it["effect"] != "PreferNoSchedule")
@@ -120,28 +121,28 @@ fn if_open(object: &Value) -> Option<Node> {
     (is_healthy && !node.is_cordoned).then_some(node)
 }
 
-/// The needs of one further group of a unit.
+/// The requirements of one additional group of a role or sub-role.
 pub(super) struct GroupNeeds<'a> {
     pub unit: &'a Unit<'a>,
-    /// The leader and the workers, with the larger pod first.
+    /// The requirements of the leader and of the workers, with the larger pod first.
     pub pods: Vec<PodNeeds<'a>>,
-    /// A need that `pods` does not express.
+    /// A scheduling constraint of the group that the estimate does not model, if any.
     pub unknown_reason: Option<UnknownReason>,
 }
 
-/// The needs of the pods of one template.
+/// The requirements of the pods that are created from one template.
 pub(super) struct PodNeeds<'a> {
-    /// Their number in a group.
+    /// The number of these pods in a group.
     pub count: u64,
-    /// The requests of each, which include one of the node's `pods`.
-    pub requests: Amounts,
-    /// The limits of each, which only a quota counts.
-    pub limits: Amounts,
-    /// The extended resources of each.
+    /// The resource requests of one pod, including 1 for the node's `pods` resource.
+    pub requests: ResourceAmounts,
+    /// The resource limits of one pod. They matter only for ResourceQuotas.
+    pub limits: ResourceAmounts,
+    /// The extended resources of one pod, such as GPUs.
     pub devices: BTreeMap<String, u64>,
-    /// The nodes that would accept one, if they had the resources.
+    /// The nodes that satisfy the pod's scheduling constraints, regardless of free resources.
     pub pool: BTreeSet<&'a str>,
-    /// The number of such pods that run on each node.
+    /// The number of existing pods of this template on each node.
     pub hosts: BTreeMap<&'a str, u64>,
 }
 
@@ -165,7 +166,8 @@ impl<'a> GroupNeeds<'a> {
             unknown_reason = unknown_reason.or(unknown_reason_of_pod(&template, pod, cluster));
             let mut needs = PodNeeds::new(count, pod, &running);
             for device in needs.devices.keys().filter(|it| !nodes.report(it)) {
-                // A DRA driver may provide it, so its absence rules no node out.
+                // No node reports this device, but a DRA driver may provide it. Ignore the request,
+                // and report the estimate as unknown.
                 needs.requests.remove(device);
                 unknown_reason = unknown_reason.or(Some(UnknownReason::Devices));
             }
@@ -198,13 +200,13 @@ impl<'a> GroupNeeds<'a> {
 }
 
 impl<'a> PodNeeds<'a> {
-    /// Returns the needs of `count` pods like `pod`, with an empty pool.
+    /// Returns the requirements of `count` pods like `pod`. The caller fills in `pool`.
     fn new(count: u64, pod: &Value, running: &[&'a Value]) -> Self {
         let mut hosts = BTreeMap::new();
         for &pod in running {
             *hosts.entry(node_of(pod)).or_insert(0) += 1;
         }
-        // Requests default to the limits.
+        // To compute the pod's limits, remove its requests, which then default to the limits.
         let mut only_limits = pod.clone();
         for list in CONTAINER_LISTS {
             for container in list_at_mut(&mut only_limits, list) {
@@ -229,7 +231,7 @@ impl<'a> PodNeeds<'a> {
     }
 
     /// Returns how many of these pods fit into the `free` resources of a node.
-    pub fn slots(&self, free: &Amounts) -> u64 {
+    pub fn slots(&self, free: &ResourceAmounts) -> u64 {
         let slots = self
             .requests
             .iter()
@@ -238,7 +240,8 @@ impl<'a> PodNeeds<'a> {
     }
 }
 
-/// Copies only the fields that count, because this runs for every pod in the pool.
+/// Returns the effective resource requests of a pod. Copies only the relevant fields, because this
+/// runs for every pod on the candidate nodes.
 fn effective_requests(pod: &Value) -> Requests {
     let spec = &pod["spec"];
     let reduce =
@@ -263,25 +266,26 @@ pub(super) fn devices_of(pod: &Value) -> BTreeMap<String, u64> {
 }
 
 /// Returns what a pod takes from the allocatable resources of its node.
-pub(super) fn requests_of(pod: &Value) -> Amounts {
+pub(super) fn requests_of(pod: &Value) -> ResourceAmounts {
     let mut requests = amounts(&json!(effective_requests(pod)));
     requests.insert("pods".to_owned(), 1_000_000_000);
     requests
 }
 
 /// Parses a Kubernetes `ResourceList`.
-pub(super) fn amounts(list: &Value) -> Amounts {
+pub(super) fn amounts(list: &Value) -> ResourceAmounts {
     let entries = list.as_object().into_iter().flatten();
     entries
         .filter_map(|(name, value)| Some((name.clone(), Quantity::parse(value)?.nanos()?)))
         .collect()
 }
 
-/// Returns what restricts the nodes of a further pod. A running `pod` shows what admission adds to
-/// the `template`, as for a RuntimeClass.
+/// Returns a template with only the node constraints of an additional pod. Most come from the
+/// running `pod`, because admission can add to the `template`, for example for a RuntimeClass.
 fn constraints(set: &Set<'_>, unit: &Unit<'_>, template: &Value, pod: &Value) -> PodTemplate {
     let (own, admitted) = (&template["spec"], &pod["spec"]);
-    // A worker also selects the domain of its leader, which a further group need not share.
+    // lws adds a node selector that ties a running worker to its leader's topology domain. Remove
+    // that selector, because an additional group may use another domain.
     let followed = [leader_topology(&unit.spec), set.slice_topology.clone()];
     let mut selector = admitted["nodeSelector"]
         .as_object()
@@ -300,7 +304,8 @@ fn constraints(set: &Set<'_>, unit: &Unit<'_>, template: &Value, pod: &Value) ->
     }}))
 }
 
-/// Returns the domains, by topology key, from which the anti-affinity of other pods keeps `pod`.
+/// Returns the topology domains, by key, that `pod` cannot use because of other pods'
+/// anti-affinity.
 fn repelled_domains<'a>(
     set: &Set<'_>,
     unit: &Unit<'_>,
@@ -313,7 +318,8 @@ fn repelled_domains<'a>(
         key if key == name_key => Some(name),
         key => raw(pod, "/metadata/labels")[key].as_str(),
     };
-    // The estimate applies the set's own placement itself.
+    // Skip the anti-affinity that implements the set's own exclusive placement, because the
+    // estimator models that placement separately.
     let placements = [unit.topology(), set.slice_topology.as_deref()];
     let mut domains: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for it in &nodes.repulsions {
@@ -343,8 +349,8 @@ fn unknown_reason_of_unit(unit: &Unit<'_>) -> Option<UnknownReason> {
     }
 }
 
-/// Finds a constraint that the estimate does not model. The gates and the affinity come from the
-/// `template`, because lws adds its own to each `pod`.
+/// Finds a scheduling constraint that the estimate does not model. Reads the scheduling gates and
+/// the pod affinity from the `template`, because lws adds its own to each `pod`.
 fn unknown_reason_of_pod(
     template: &Value,
     pod: &Value,
@@ -384,8 +390,8 @@ fn unknown_reason_of_pod(
     }
 }
 
-/// Returns whether every node can mount the claim with this name. A disk that several can read may
-/// still be tied to a zone.
+/// Returns whether every node can mount the named PersistentVolumeClaim. The access mode alone is
+/// not enough, because a shared volume can still have a node affinity, for example to one zone.
 fn is_shared(name: &str, cluster: &Cluster) -> bool {
     let Some(claim) = cluster.claims.iter().find(|it| name_of(it) == name) else {
         return false;

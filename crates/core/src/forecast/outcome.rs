@@ -1,4 +1,5 @@
-//! Derives the cost of each event from the replicas, the limits, the policies and the room.
+//! Predicts the outcome of a drain, a rollout, a crash and a lost node. The inputs are the
+//! replicas, the rollout limits, the policies and the free capacity.
 
 use std::collections::BTreeSet;
 use std::iter::zip;
@@ -19,62 +20,69 @@ use crate::policies::disruption::budget_spec::min_available;
 /// The seconds after which Kubernetes evicts the pods of a lost node by default.
 const EVICTION_SECONDS: i64 = 300;
 
-/// The cost of an event, from the best case to the worst. The seconds of an outage are estimates.
+/// The predicted effect of a drain, a rollout, a crash or a lost node. The variants are ordered
+/// from best to worst. All outage durations are estimates.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(
     tag = "outcome",
     rename_all = "camelCase",
     rename_all_fields = "camelCase"
 )]
-pub enum Outcome {
+pub enum PredictedOutcome {
     /// Each group serves until its replacement does.
     Serves,
-    /// The same, if the model loads in time, which is unknown.
+    /// Each group serves until its replacement does, provided that the model loads within
+    /// `waitForReplacementSeconds`. The load time is unknown.
     ServesIfLoadedInTime {
-        /// `waitForReplacementSeconds`.
+        /// The value of `waitForReplacementSeconds`.
         wait_seconds: i64,
     },
     /// The model serves with fewer groups.
     Degraded,
-    /// A partition holds the rollout.
+    /// `partition` keeps the rollout from updating all groups.
     Paused,
-    /// The old groups serve, and the drain or rollout does not end until there is room.
+    /// The old groups keep serving, but the drain or rollout cannot finish until capacity is added.
     WaitsForCapacity,
-    /// The old groups serve, and the slices may split the room so that none finishes its rollout.
+    /// The old groups keep serving, but several slices may each take part of the free capacity, so
+    /// that no slice finishes its rollout.
     MayStall,
-    /// The old groups serve, and the limits never let the drain or rollout end.
+    /// The old groups keep serving, but the set's limits prevent the drain or rollout from ever
+    /// finishing.
     Blocked,
-    /// The model survives one drain, but further ones can stop all its groups.
+    /// The model survives one drain, but nothing prevents further drains from stopping all groups.
     Unprotected,
     /// Without a readiness probe, an old group stops while its replacement is still loading.
     Unprobed,
-    /// The model is down from the end of the wait until the spare has loaded it.
+    /// The model is down from the end of `waitForReplacementSeconds` until the surge group is
+    /// ready.
     LoadsTooLong {
-        /// The length of the outage.
+        /// The length of the outage in seconds.
         seconds: i64,
-        /// `waitForReplacementSeconds`.
+        /// The value of `waitForReplacementSeconds`.
         wait_seconds: i64,
     },
     /// The model is down until a replacement has loaded it.
     Down {
-        /// The length of the outage, if the time to load is known.
+        /// The length of the outage in seconds, if the model's load time is known.
         seconds: Option<i64>,
     },
     /// The model is down until the node returns or another is added.
     DownUntilCapacity,
-    /// The model is down until the node returns or its Node is deleted, however much room there is.
+    /// The model is down until the node returns or its Node object is deleted. Free capacity does
+    /// not help.
     DownUntilNodeReturns,
-    /// The room is unknown, and makes a difference.
+    /// The outcome depends on free capacity, which could not be estimated.
     DependsOnCapacity {
-        /// The outcome if there is room.
-        with_capacity: Box<Outcome>,
-        /// The outcome if there is none.
-        without_capacity: Box<Outcome>,
+        /// The outcome if the cluster has free capacity.
+        with_capacity: Box<PredictedOutcome>,
+        /// The outcome if the cluster lacks capacity.
+        without_capacity: Box<PredictedOutcome>,
     },
 }
 
-impl Outcome {
-    /// Returns the outcome if the room that is unknown is as `assumed`.
+impl PredictedOutcome {
+    /// Resolves `DependsOnCapacity` to one of its outcomes. `assumed` says whether to assume that
+    /// the cluster has free capacity.
     pub(super) fn given(&self, assumed: bool) -> &Self {
         match self {
             Self::DependsOnCapacity { with_capacity, .. } if assumed => with_capacity,
@@ -85,7 +93,8 @@ impl Outcome {
         }
     }
 
-    /// Calls `decide` with both assumptions about the room that is unknown.
+    /// Calls `decide` twice: assuming that unknown capacity is free, and assuming that it is not.
+    /// Returns `DependsOnCapacity` if the results differ.
     fn for_any_capacity(decide: impl Fn(bool) -> Self) -> Self {
         let (with_capacity, without_capacity) = (decide(true), decide(false));
         if with_capacity == without_capacity {
@@ -97,7 +106,8 @@ impl Outcome {
         }
     }
 
-    /// Takes back a promise that depends on knowing when a new group serves.
+    /// Replaces an outcome in which the model keeps serving with `Unprobed` if the pods have no
+    /// probe. Without a probe, a new group counts as ready before it can serve.
     fn unless_unprobed(self, has_probe: bool) -> Self {
         if !has_probe && self <= Self::Degraded {
             Self::Unprobed
@@ -107,64 +117,64 @@ impl Outcome {
     }
 }
 
-/// The cost of each event.
+/// The predicted outcomes of a drain, a rollout, a crash and a lost node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Outcomes {
+pub struct PredictedOutcomes {
     /// A drain of one node, which stays cordoned.
-    pub drain: Outcome,
-    /// A rollout of a working template with the same requests.
-    pub rollout: Outcome,
+    pub drain: PredictedOutcome,
+    /// A rollout of a valid template that has the same resource requests.
+    pub rollout: PredictedOutcome,
     /// A crash of one pod.
-    pub crash: Outcome,
+    pub crash: PredictedOutcome,
     /// One node becomes unreachable.
-    pub lost_node: Outcome,
+    pub lost_node: PredictedOutcome,
 }
 
-impl Outcomes {
+impl PredictedOutcomes {
     pub(super) fn predict(set: &Set<'_>, capacities: &Capacities) -> Self {
         let critical_nodes = set.critical_nodes();
         let units = zip(&set.units, &capacities.without_node);
-        let targets =
-            units.map(|(unit, capacity)| Target::new(set, unit, capacity, &critical_nodes));
-        let targets = Vec::from_iter(targets);
+        let affected =
+            units.map(|(unit, capacity)| AffectedUnit::new(set, unit, capacity, &critical_nodes));
+        let affected = Vec::from_iter(affected);
         let has_probes = set.units.iter().all(Unit::has_probe);
         Self {
-            drain: Outcome::for_any_capacity(|assumed| {
+            drain: PredictedOutcome::for_any_capacity(|assumed| {
                 worst(
-                    targets
+                    affected
                         .iter()
                         .map(|it| it.drain(assumed).unless_unprobed(it.unit.has_probe())),
                 )
             }),
-            rollout: Outcome::for_any_capacity(|assumed| {
+            rollout: PredictedOutcome::for_any_capacity(|assumed| {
                 rollout(set, capacities, assumed).unless_unprobed(has_probes)
             }),
-            crash: worst(targets.iter().map(Target::crash)),
-            lost_node: Outcome::for_any_capacity(|assumed| {
-                worst(targets.iter().map(|it| it.lost_node(assumed)))
+            crash: worst(affected.iter().map(AffectedUnit::crash)),
+            lost_node: PredictedOutcome::for_any_capacity(|assumed| {
+                worst(affected.iter().map(|it| it.lost_node(assumed)))
             }),
         }
     }
 }
 
-fn worst(outcomes: impl Iterator<Item = Outcome>) -> Outcome {
-    outcomes.max().unwrap_or(Outcome::Serves)
+fn worst(outcomes: impl Iterator<Item = PredictedOutcome>) -> PredictedOutcome {
+    outcomes.max().unwrap_or(PredictedOutcome::Serves)
 }
 
-fn rollout(set: &Set<'_>, capacities: &Capacities, assumed: bool) -> Outcome {
+fn rollout(set: &Set<'_>, capacities: &Capacities, assumed: bool) -> PredictedOutcome {
     if set.has_partition {
-        return Outcome::Paused;
+        return PredictedOutcome::Paused;
     }
     if set.stalls_under_kueue() {
-        return Outcome::Blocked;
+        return PredictedOutcome::Blocked;
     }
     let previous = set.previous();
     let old = previous.as_ref().unwrap_or(set);
     let stopped = if set.updating_slices < set.slices.min(old.slices) {
-        Outcome::Degraded
+        PredictedOutcome::Degraded
     } else {
-        Outcome::Down {
+        PredictedOutcome::Down {
             seconds: set.load_seconds(),
         }
     };
@@ -173,15 +183,16 @@ fn rollout(set: &Set<'_>, capacities: &Capacities, assumed: bool) -> Outcome {
     match outage(old, set) {
         Outage::AtOnce => stopped,
         Outage::WithoutCapacity if !has_capacity => stopped,
-        _ if !set.units.iter().any(Unit::needs_added_group) => Outcome::Degraded,
-        _ if has_capacity && set.units.iter().all(keeps_its_groups) => Outcome::Serves,
-        _ if has_capacity => Outcome::Degraded,
-        _ if capacities.rollout.fits(assumed) => Outcome::MayStall,
-        _ => Outcome::WaitsForCapacity,
+        _ if !set.units.iter().any(Unit::needs_added_group) => PredictedOutcome::Degraded,
+        _ if has_capacity && set.units.iter().all(keeps_its_groups) => PredictedOutcome::Serves,
+        _ if has_capacity => PredictedOutcome::Degraded,
+        _ if capacities.rollout.fits(assumed) => PredictedOutcome::MayStall,
+        _ => PredictedOutcome::WaitsForCapacity,
     }
 }
 
-/// Returns when the limits let a slice stop serving in a rollout from `old` to `new`.
+/// Returns under which condition the rollout limits allow an outage of a slice, in a rollout from
+/// `old` to `new`.
 fn outage(old: &Set<'_>, new: &Set<'_>) -> Outage {
     if new.subject.kind == Kind::LeaderWorkerSet {
         let old_groups = u32::try_from(old.replicas_of("")).ok();
@@ -213,17 +224,17 @@ fn outage(old: &Set<'_>, new: &Set<'_>) -> Outage {
     })
 }
 
-/// A unit that a drain, a crash or a lost node hits.
-struct Target<'a> {
+/// A role or sub-role that is affected by a drain, a crash or a lost node.
+struct AffectedUnit<'a> {
     set: &'a Set<'a>,
     unit: &'a Unit<'a>,
     capacity: &'a CapacityWithoutNode,
-    /// The model stops with one of the unit's nodes.
+    /// Whether losing a single node of this role would stop the model.
     depends_on_one_node: bool,
     load_seconds: Option<i64>,
 }
 
-impl<'a> Target<'a> {
+impl<'a> AffectedUnit<'a> {
     fn new(
         set: &'a Set<'a>,
         unit: &'a Unit<'a>,
@@ -240,7 +251,7 @@ impl<'a> Target<'a> {
         }
     }
 
-    fn drain(&self, assumed: bool) -> Outcome {
+    fn drain(&self, assumed: bool) -> PredictedOutcome {
         let role_groups = self.unit.role_replicas.saturating_mul(self.set.slices);
         let kept = self
             .unit
@@ -249,7 +260,7 @@ impl<'a> Target<'a> {
             .as_ref()
             .and_then(|policy| min_available(policy, u32::try_from(role_groups).ok()?));
         let Some(evictable) = role_groups.checked_sub(kept.unwrap_or(0).into()) else {
-            return Outcome::Blocked;
+            return PredictedOutcome::Blocked;
         };
         let may_evict_all = evictable >= self.unit.replicas * self.set.slices;
         let stops_model = may_evict_all && self.depends_on_one_node;
@@ -258,48 +269,48 @@ impl<'a> Target<'a> {
             && self.capacity.surge_group.fits(assumed)
         {
             return match self.load_seconds {
-                _ if evictable == 0 => Outcome::Serves,
-                None => Outcome::ServesIfLoadedInTime { wait_seconds },
-                Some(load) if load <= wait_seconds => Outcome::Serves,
-                Some(load) if stops_model => Outcome::LoadsTooLong {
+                _ if evictable == 0 => PredictedOutcome::Serves,
+                None => PredictedOutcome::ServesIfLoadedInTime { wait_seconds },
+                Some(load) if load <= wait_seconds => PredictedOutcome::Serves,
+                Some(load) if stops_model => PredictedOutcome::LoadsTooLong {
                     seconds: load - wait_seconds,
                     wait_seconds,
                 },
-                Some(_) => Outcome::Degraded,
+                Some(_) => PredictedOutcome::Degraded,
             };
         }
         if evictable == 0 && wait.is_none() {
-            Outcome::Blocked
+            PredictedOutcome::Blocked
         } else if stops_model {
             self.replaced_after(0, assumed)
         } else if may_evict_all {
-            Outcome::Unprotected
+            PredictedOutcome::Unprotected
         } else if evictable == 0
             || (self.depends_on_one_node && !self.capacity.replacement.fits(assumed))
         {
-            Outcome::WaitsForCapacity
+            PredictedOutcome::WaitsForCapacity
         } else {
-            Outcome::Degraded
+            PredictedOutcome::Degraded
         }
     }
 
-    fn crash(&self) -> Outcome {
+    fn crash(&self) -> PredictedOutcome {
         if self.set.has_one_group_of(self.unit) {
             self.down_after(0)
         } else {
-            Outcome::Degraded
+            PredictedOutcome::Degraded
         }
     }
 
-    fn lost_node(&self, assumed: bool) -> Outcome {
+    fn lost_node(&self, assumed: bool) -> PredictedOutcome {
         if !self.depends_on_one_node {
-            return Outcome::Degraded;
+            return PredictedOutcome::Degraded;
         }
         let spec = &self.unit.spec;
         let (policy, template) = (spec.failure_policy.as_ref(), &spec.leader_worker_template);
         let delay = policy.and_then(|it| it.node_lost_after_seconds(template));
         let delay = delay.map_or(EVICTION_SECONDS, i64::from);
-        // A replacement with the old names can start only once the old pods are gone.
+        // A replacement that reuses the old pod names can start only after the old pods are gone.
         let gets_new_names = spec.group_identity() == GroupIdentity::Hash
             && (template.recreates_groups() || self.unit.workers() == 0);
         if gets_new_names {
@@ -312,8 +323,9 @@ impl<'a> Target<'a> {
         }
     }
 
-    /// Returns the outage of a group that keeps its names on a lost node, so only a spare can help.
-    fn lost_index(&self, assumed: bool) -> Outcome {
+    /// Returns the outcome of a lost node if the old pods remain and their names block a
+    /// replacement. Only a surge group, which has other names, can then restore service.
+    fn lost_index(&self, assumed: bool) -> PredictedOutcome {
         let spec = &self.unit.spec;
         let policy = spec.failure_policy.clone().unwrap_or_default();
         let delay = policy.node_lost_after_seconds(&spec.leader_worker_template);
@@ -321,23 +333,23 @@ impl<'a> Target<'a> {
             (Some(_), Some(delay)) if self.capacity.surge_group.fits(assumed) => {
                 self.down_after(delay.into())
             }
-            (Some(_), Some(_)) => Outcome::DownUntilCapacity,
-            _ => Outcome::DownUntilNodeReturns,
+            (Some(_), Some(_)) => PredictedOutcome::DownUntilCapacity,
+            _ => PredictedOutcome::DownUntilNodeReturns,
         }
     }
 
-    /// Returns the outage if the pods of a node look for another after `delay` seconds.
-    fn replaced_after(&self, delay: i64, assumed: bool) -> Outcome {
+    /// Returns the outage if the pods of a removed node are recreated after `delay` seconds.
+    fn replaced_after(&self, delay: i64, assumed: bool) -> PredictedOutcome {
         if self.capacity.replacement.fits(assumed) {
             self.down_after(delay)
         } else {
-            Outcome::DownUntilCapacity
+            PredictedOutcome::DownUntilCapacity
         }
     }
 
     /// Returns the outage if a replacement begins to load after `delay` seconds.
-    fn down_after(&self, delay: i64) -> Outcome {
-        Outcome::Down {
+    fn down_after(&self, delay: i64) -> PredictedOutcome {
+        PredictedOutcome::Down {
             seconds: self.load_seconds.map(|load| load.saturating_add(delay)),
         }
     }

@@ -1,14 +1,15 @@
-//! Checks further groups against the ResourceQuotas of their namespace.
+//! Checks additional groups against the ResourceQuotas of their namespace.
 
 use serde_json::Value;
 
 use super::needs::{GroupNeeds, amounts};
 use super::set::name_of;
-use super::verdict::{Capacity, Shortfall, UnknownReason};
+use super::verdict::{Capacity, MissingCapacity, UnknownReason};
 use crate::model::json::raw;
 use crate::model::numbers::count;
 
-/// The entries that count objects of which only some further groups need one.
+/// The quota entries for objects that an additional group may or may not need. If one of these
+/// entries is nearly exhausted, the estimate is `Unknown`.
 const OBJECT_COUNTS: [&str; 5] = [
     "services",
     "count/services",
@@ -17,7 +18,8 @@ const OBJECT_COUNTS: [&str; 5] = [
     "count/leaderworkersets.leaderworkerset.x-k8s.io",
 ];
 
-/// The most objects of one such kind that a further group needs, in units of 10^-9.
+/// The most objects of one kind in [`OBJECT_COUNTS`] that an additional group needs: 2, in units of
+/// 10^-9.
 const OBJECTS_PER_GROUP: i128 = 2_000_000_000;
 
 /// Returns whether the `quotas` allow all these `groups`.
@@ -42,7 +44,7 @@ pub(super) fn check(quotas: Option<&[Value]>, groups: &[&GroupNeeds<'_>]) -> Cap
             if is_exceeded && !is_scoped {
                 let name = name_of(quota).to_owned();
                 return Capacity::No {
-                    lack: Shortfall::Quota { name, resource },
+                    lack: MissingCapacity::Quota { name, resource },
                 };
             }
             if is_exceeded || (left < objects && OBJECT_COUNTS.contains(&resource.as_str())) {

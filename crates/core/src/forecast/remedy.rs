@@ -1,42 +1,47 @@
 //! Chooses the advice for each bad outcome.
 //!
-//! All [changes](Change) that the annotation `overrides` can make become one new value of it.
+//! All [changes](PolicyChange) that the `overrides` annotation can make are combined into one new
+//! value of that annotation.
 
 use serde::Serialize;
 use serde_json::Value;
 
-use super::annotation::{Change, with_changes};
+use super::annotation::{PolicyChange, with_changes};
 use super::capacity::Capacities;
-use super::outcome::{Outcome, Outcomes};
+use super::outcome::{PredictedOutcome, PredictedOutcomes};
 use super::requests;
 use super::set::{Set, Unit};
 use super::verdict::Capacity;
 
-/// Something that improves an outcome.
+/// An action that the user can take to improve a predicted outcome.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(tag = "remedy", rename_all = "camelCase")]
 pub enum Remedy {
     /// Add a readiness probe that passes once the model is loaded.
     AddReadinessProbe,
-    /// Add or replace the annotation `overrides`.
+    /// Add or replace the `overrides` annotation.
     Annotate {
-        /// When this value is the right one.
+        /// The assumption about free capacity under which this value applies.
         when: CapacityCondition,
-        /// The changes that it makes, apart from deadlines.
-        changes: Vec<Change>,
-        /// The value, as YAML with one key per line. It includes the keys of the current one.
+        /// The changes that the value makes, apart from deadlines.
+        changes: Vec<PolicyChange>,
+        /// The new value, as YAML with one key per line. It includes the keys of the current
+        /// annotation.
         overrides: String,
     },
-    /// Make a change in the spec, because it does not suit every role.
-    Edit(Change),
+    /// Make a change in the spec. The `overrides` annotation cannot make this change, because the
+    /// change is not valid for every role.
+    Edit(PolicyChange),
     /// Add nodes or quota.
     AddCapacity,
-    /// Instead of adding room, set `maxSurge: 0` and `maxUnavailable: 1`, which can stop the model.
+    /// Instead of adding capacity, set `maxSurge: 0` and `maxUnavailable: 1`. A rollout can then
+    /// cause an outage.
     RollInPlace {
-        /// The value of the annotation that does so, if the set has one.
+        /// The new value of the `overrides` annotation, if the set has that annotation and the
+        /// change is valid for every role.
         overrides: Option<String>,
     },
-    /// Use Hash identity or force deletion.
+    /// Use Hash identity or force deletion, so that the pods on a lost node can be replaced.
     LeaveLostNodes,
     /// Keep the groups of a role on different nodes.
     SpreadGroups,
@@ -49,24 +54,29 @@ pub enum Remedy {
     },
 }
 
-/// The case for which an annotation is meant.
+/// The assumption about free capacity under which an advised annotation applies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum CapacityCondition {
-    /// It fits the estimated room.
+    /// The annotation matches the estimated capacity, so it applies as is.
     Now,
-    /// The room is unknown, and the user knows that there is some.
+    /// The capacity could not be estimated. The annotation applies if the cluster has free
+    /// capacity.
     WithCapacity,
-    /// The room is unknown, and the user knows that there is none.
+    /// The capacity could not be estimated. The annotation applies if the cluster is full.
     WithoutCapacity,
 }
 
-pub(super) fn choose(set: &Set<'_>, capacities: &Capacities, outcomes: &Outcomes) -> Vec<Remedy> {
+pub(super) fn choose(
+    set: &Set<'_>,
+    capacities: &Capacities,
+    outcomes: &PredictedOutcomes,
+) -> Vec<Remedy> {
     let mut all = Vec::new();
     if !set.units.iter().all(Unit::has_probe) {
         all.push(Remedy::AddReadinessProbe);
     }
-    let split = |assumed: bool| -> (Vec<Change>, Vec<Change>) {
+    let split = |assumed: bool| -> (Vec<PolicyChange>, Vec<PolicyChange>) {
         let changes = needed_changes(set, capacities, outcomes, assumed).into_iter();
         changes.partition(|change| change.suits_all_roles(set))
     };
@@ -106,7 +116,7 @@ pub(super) fn choose(set: &Set<'_>, capacities: &Capacities, outcomes: &Outcomes
     distinct
 }
 
-fn annotate(set: &Set<'_>, when: CapacityCondition, changes: &[Change]) -> Option<Remedy> {
+fn annotate(set: &Set<'_>, when: CapacityCondition, changes: &[PolicyChange]) -> Option<Remedy> {
     (!changes.is_empty()).then(|| Remedy::Annotate {
         when,
         changes: changes.to_vec(),
@@ -114,14 +124,16 @@ fn annotate(set: &Set<'_>, when: CapacityCondition, changes: &[Change]) -> Optio
     })
 }
 
-/// Lists the changes that help if the room that is unknown is as `assumed`. A set without policies
-/// gets all that fit its room, and any other those against its bad outcomes.
+/// Lists the changes to advise. `assumed` says whether unknown capacity counts as free.
+///
+/// A set without policies gets every recommended setting that its free capacity allows. Any other
+/// set gets only the changes that prevent its bad outcomes.
 fn needed_changes(
     set: &Set<'_>,
     capacities: &Capacities,
-    outcomes: &Outcomes,
+    outcomes: &PredictedOutcomes,
     assumed: bool,
-) -> Vec<Change> {
+) -> Vec<PolicyChange> {
     let (drain, rollout) = (
         outcomes.drain.given(assumed),
         outcomes.rollout.given(assumed),
@@ -131,43 +143,47 @@ fn needed_changes(
         capacities.each_unit.fits(assumed) && !set.units.iter().any(|it| it.is_queued);
     let mut changes = Vec::new();
     if lacks_policies {
-        changes.push(Change::AddPolicies);
-    } else if *drain == Outcome::Unprotected {
-        changes.push(Change::LimitEvictions);
-    } else if *drain == Outcome::Blocked {
-        changes.push(Change::AllowEviction);
+        changes.push(PolicyChange::AddPolicies);
+    } else if *drain == PredictedOutcome::Unprotected {
+        changes.push(PolicyChange::LimitEvictions);
+    } else if *drain == PredictedOutcome::Blocked {
+        changes.push(PolicyChange::AllowEviction);
     }
 
     let surge_group_helps = if lacks_policies {
         has_capacity
     } else {
-        let can_stop = matches!(drain, Outcome::Down { .. } | Outcome::Blocked)
-            || *outcomes.lost_node.given(assumed) == Outcome::DownUntilNodeReturns;
+        let can_stop = matches!(
+            drain,
+            PredictedOutcome::Down { .. } | PredictedOutcome::Blocked
+        ) || *outcomes.lost_node.given(assumed)
+            == PredictedOutcome::DownUntilNodeReturns;
         can_stop
             && capacities
                 .without_node
                 .iter()
                 .all(|it| it.surge_group.fits(assumed))
     };
-    let lacks_wait = |unit: &Unit<'_>| unit.can_move() && unit.wait_seconds().is_none();
+    let lacks_wait =
+        |unit: &Unit<'_>| unit.supports_surge_eviction() && unit.wait_seconds().is_none();
     if (surge_group_helps && set.units.iter().any(lacks_wait))
-        || matches!(drain, Outcome::LoadsTooLong { .. })
+        || matches!(drain, PredictedOutcome::LoadsTooLong { .. })
     {
-        changes.push(Change::wait(set));
+        changes.push(PolicyChange::wait(set));
     }
 
-    let needs_limits = lacks_policies || matches!(rollout, Outcome::Down { .. });
+    let needs_limits = lacks_policies || matches!(rollout, PredictedOutcome::Down { .. });
     if set.stalls_under_kueue() {
-        changes.push(Change::RollInPlace);
+        changes.push(PolicyChange::RollInPlace);
     } else if needs_limits && has_capacity {
-        changes.push(Change::Surge);
+        changes.push(PolicyChange::Surge);
     }
     let has_capacity_for_all = has_capacity && capacities.each_unit_at_once == Capacity::Yes;
-    if (needs_limits || *rollout == Outcome::MayStall)
+    if (needs_limits || *rollout == PredictedOutcome::MayStall)
         && set.updating_slices > 1
         && !has_capacity_for_all
     {
-        changes.push(Change::UpdateOneSlice);
+        changes.push(PolicyChange::UpdateOneSlice);
     }
     changes
 }
@@ -179,13 +195,13 @@ fn has_policy(unit: &Unit<'_>) -> bool {
         || spec.capacity_policy.is_some()
 }
 
-/// Lists the other remedies, with repetitions. `annotated` are the changes that are advised if the
-/// room that is unknown is missing.
+/// Lists the remedies other than policy changes, possibly with duplicates. `annotated` contains the
+/// changes that the annotation makes if unknown capacity counts as full.
 fn beyond_policies(
     set: &Set<'_>,
     capacities: &Capacities,
-    outcomes: &Outcomes,
-    annotated: &[Change],
+    outcomes: &PredictedOutcomes,
+    annotated: &[PolicyChange],
 ) -> Vec<Remedy> {
     let lacks_surge_capacity = capacities
         .without_node
@@ -195,44 +211,47 @@ fn beyond_policies(
     let mut remedies = Vec::new();
     for assumed in [true, false] {
         match outcomes.drain.given(assumed) {
-            Outcome::WaitsForCapacity | Outcome::DownUntilCapacity => {
+            PredictedOutcome::WaitsForCapacity | PredictedOutcome::DownUntilCapacity => {
                 remedies.push(Remedy::AddCapacity)
             }
-            Outcome::Down { .. } if lacks_surge_capacity => remedies.push(Remedy::AddCapacity),
+            PredictedOutcome::Down { .. } if lacks_surge_capacity => {
+                remedies.push(Remedy::AddCapacity)
+            }
             _ => {}
         }
     }
     for assumed in [true, false] {
         match outcomes.rollout.given(assumed) {
-            Outcome::WaitsForCapacity => {
-                let changes = [annotated, &[Change::RollInPlace]].concat();
+            PredictedOutcome::WaitsForCapacity => {
+                let changes = [annotated, &[PolicyChange::RollInPlace]].concat();
                 let overrides = (set.overrides.is_some()
-                    && Change::RollInPlace.suits_all_roles(set))
+                    && PolicyChange::RollInPlace.suits_all_roles(set))
                 .then(|| with_changes(set, &changes));
                 remedies.extend([Remedy::AddCapacity, Remedy::RollInPlace { overrides }]);
             }
-            Outcome::Down { .. } if set.slices > 1 => {}
-            Outcome::Down { .. } if is_queued => remedies.push(Remedy::AddGroup),
-            Outcome::Down { .. } if !capacities.each_unit.fits(true) => {
+            PredictedOutcome::Down { .. } if set.slices > 1 => {}
+            PredictedOutcome::Down { .. } if is_queued => remedies.push(Remedy::AddGroup),
+            PredictedOutcome::Down { .. } if !capacities.each_unit.fits(true) => {
                 remedies.push(Remedy::AddCapacity)
             }
             _ => {}
         }
     }
-    // A spare also takes the place of a group on a lost node.
-    let gets_surge_groups = annotated.contains(&Change::wait(set));
+    // `waitForReplacementSeconds` also starts a surge group for a group on a lost node. If it is
+    // already advised, lost nodes need no further remedy.
+    let gets_surge_groups = annotated.contains(&PolicyChange::wait(set));
     for assumed in [true, false] {
         match outcomes.lost_node.given(assumed) {
-            Outcome::DownUntilNodeReturns if !gets_surge_groups => {
+            PredictedOutcome::DownUntilNodeReturns if !gets_surge_groups => {
                 remedies.push(Remedy::LeaveLostNodes)
             }
-            Outcome::DownUntilCapacity => remedies.push(Remedy::AddCapacity),
+            PredictedOutcome::DownUntilCapacity => remedies.push(Remedy::AddCapacity),
             _ => {}
         }
     }
-    if outcomes.crash != Outcome::Degraded {
+    if outcomes.crash != PredictedOutcome::Degraded {
         remedies.push(Remedy::AddGroup);
-    } else if outcomes.lost_node != Outcome::Degraded {
+    } else if outcomes.lost_node != PredictedOutcome::Degraded {
         remedies.push(Remedy::SpreadGroups);
     }
     remedies

@@ -1,7 +1,8 @@
-//! Finds the pods that can stop before their requests end, and builds the patch that helps them.
+//! Finds the pods that can stop before their in-flight requests finish, and builds a patch that
+//! adds a `preStop` hook to them.
 //!
-//! A pod leaves its endpoints when it begins to terminate. If it then sleeps in a `preStop` hook,
-//! its requests end meanwhile, whatever the engine does on SIGTERM.
+//! A terminating pod is removed from its Services' endpoints. If the pod then sleeps in a `preStop`
+//! hook, its requests can finish before the model server gets SIGTERM.
 
 use lws_api::leaderworkerset::PodTerminationPolicy;
 use serde::Serialize;
@@ -18,13 +19,14 @@ const GRACE_SECONDS: i64 = SLEEP_SECONDS + 10;
 /// The grace period in seconds of a pod that sets none.
 const DEFAULT_GRACE_SECONDS: i64 = 30;
 
-/// The settings that decide whether running requests outlast the stop of their group.
+/// The settings that decide whether in-flight requests can finish when their group stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RunningRequests {
-    /// Every pod that stops first in its group has a `preStop` hook.
+    /// Whether the pods that stop first in a group (usually the leaders) all have a `preStop` hook.
     pub has_pre_stop_hook: bool,
-    /// The shortest grace period of those pods, which no request outlasts.
+    /// The shortest `terminationGracePeriodSeconds` of the pods that stop first. Requests that run
+    /// longer are cut off.
     pub grace_period_seconds: i64,
 }
 
@@ -39,18 +41,20 @@ impl RunningRequests {
     }
 }
 
-/// Returns the JSON patch that adds the hook and the grace period where a hook is missing.
+/// Returns the JSON patch that adds a `preStop` hook and a longer grace period to the templates
+/// that lack a hook.
 pub(super) fn patch(set: &Set<'_>) -> Vec<Value> {
     let mut lacking = stopping_first(set);
     lacking.retain(|it| !has_hook(it.pod));
-    // Sub-roles share their templates, and so may a leader and its workers.
+    // Patch each template once. Sub-roles share templates, and a leader may use the worker
+    // template.
     lacking.sort_by(|a, b| a.path.cmp(&b.path));
     lacking.dedup_by(|a, b| a.path == b.path);
     let add = |path: String, value: Value| json!({"op": "add", "path": path, "value": value});
     let hook = json!({"sleep": {"seconds": SLEEP_SECONDS}});
     let mut operations = Vec::new();
     for StoppingPod { pod, path } in lacking {
-        // A proxy beside the engine must keep running too.
+        // Add the hook to every container, because a proxy sidecar must also keep running.
         let containers = list_at(set.subject.object, &format!("{path}/containers"));
         for (index, container) in containers.iter().enumerate() {
             if has_pre_stop(container) {
@@ -80,13 +84,15 @@ pub(super) fn grace_seconds(pod: &Value) -> i64 {
 
 struct StoppingPod<'a> {
     pod: &'a Value,
-    /// The JSON pointer to the spec of its template within the set.
+    /// The JSON pointer, within the set, to the spec of the pod's template.
     path: String,
 }
 
-/// Lists the leaders, and the workers that stop together with them.
+/// Lists the pods that stop first: the leaders, and also the workers with
+/// `podTerminationPolicy: Parallel`.
 ///
-/// Beside roles with devices, a role without any is taken for a router, which must not sleep.
+/// If some roles use devices such as GPUs, skips the roles that use none. Those are assumed to be
+/// routers, which must not sleep.
 fn stopping_first<'a>(set: &'a Set<'_>) -> Vec<StoppingPod<'a>> {
     let has_engines = set.units.iter().any(has_devices);
     let mut pods = Vec::new();
@@ -121,7 +127,8 @@ fn has_devices(unit: &Unit<'_>) -> bool {
         .any(|pod| has_claims(pod) || !devices_of(pod).is_empty())
 }
 
-/// Returns whether the engine has a hook. It runs in the containers with devices, if there are any.
+/// Returns whether the model server has a `preStop` hook. The server is assumed to run in the
+/// containers that use devices. If no container uses devices, any container's hook counts.
 fn has_hook(pod: &Value) -> bool {
     let is_engine = |container: &&Value| {
         !list_at(container, "/resources/claims").is_empty()

@@ -1,9 +1,9 @@
-//! Decides whether applying a manifest restarts pods, with the controllers' own comparisons.
+//! Decides whether applying a manifest restarts pods, using the same comparisons as the
+//! controllers.
 
 use std::sync::Arc;
 
 use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSet};
-use serde_json::Value;
 
 use crate::controllers::disaggregatedset::children::{DsChild, DsChildren};
 use crate::controllers::disaggregatedset::revision::{TargetRevision, without_ineffective_request};
@@ -15,13 +15,7 @@ use crate::model::state::compute_domain::is_per_group;
 use crate::model::{Ds, Kind, Lws};
 use crate::resources::child_lws::{ChildLimits, ChildLws, child_lws};
 use crate::resources::revision::revision_data;
-use crate::revision::normalize;
-
-/// Returns the spec of either kind of set in a form in which equivalent templates are equal. The
-/// controllers compare templates in this form before they start a rollout.
-pub fn comparable_spec(spec: &Value) -> Value {
-    normalize(spec)
-}
+pub use crate::revision::normalize;
 
 /// Returns whether changing a LeaderWorkerSet from `old` to `new` starts a rollout.
 pub fn lws_differs(old: &Lws, new: &Lws) -> bool {
@@ -63,8 +57,8 @@ pub fn first_slice(ds: &Ds) -> Vec<Lws> {
         .collect()
 }
 
-/// Returns whether the spec of `snapshot.lws` starts a rollout, or lets one continue. Unlike
-/// [`lws_differs`], this also checks a workload that upstream has created.
+/// Returns whether the spec of `snapshot.lws` starts or continues a rollout of the existing pods.
+/// Unlike [`lws_differs`], this also works for a workload that the upstream controller created.
 pub fn differs_from_workload(snapshot: &LwsSnapshot) -> bool {
     let (kind, workload) = if snapshot.lws.spec.group_identity() == GroupIdentity::Hash {
         (
@@ -89,8 +83,8 @@ pub fn differs_from_workload(snapshot: &LwsSnapshot) -> bool {
     revision.template_changed || leaders.any(|it| is_outdated(&snapshot.lws, it, &revision.key))
 }
 
-/// Returns whether any of the `children` has another revision than the roles of `ds`. Unlike
-/// [`ds_differs`], this also checks children that upstream has created.
+/// Returns whether any of the `children` has a different revision than `ds` specifies. Unlike
+/// [`ds_differs`], this also works for children that the upstream controller created.
 pub fn differs_from_children(ds: &Ds, children: &DsChildren) -> bool {
     let effective = without_ineffective_request(ds, children, &[], true);
     let target = TargetRevision::resolve(effective.as_ref().unwrap_or(ds), children);

@@ -1,4 +1,5 @@
-//! Reduces a LeaderWorkerSet or a DisaggregatedSet, with its pods, to a list of units.
+//! Converts a LeaderWorkerSet or a DisaggregatedSet, with its pods, to a list of units. A unit is a
+//! role or a sub-role. A LeaderWorkerSet is a single unit.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::zip;
@@ -18,7 +19,7 @@ use crate::model::numbers::{count, unsigned};
 use crate::model::{Ds, Kind, Lws};
 use crate::resources::group_size;
 
-/// The most groups of a set that gets a forecast, which takes time for each of them.
+/// A set with more groups than this gets no forecast, because the estimate would take too long.
 const MAX_GROUPS: u64 = 10_000;
 
 /// The set that a forecast is about.
@@ -30,33 +31,34 @@ pub struct Subject<'a> {
     pub object: &'a Value,
     /// The pods that have the set's name as a label.
     pub pods: &'a [Value],
-    /// The `pods` were created from the templates of `object`, so they show what admission adds.
-    /// That is not so for a manifest that has yet to be applied.
+    /// Whether the `pods` were created from the templates of `object`, and so show what admission
+    /// adds to those templates. False for a manifest that is not yet applied.
     pub is_applied: bool,
-    /// The set that `object` replaces, if that update starts a rollout. The forecast is then about
-    /// this rollout, which can also add, remove and scale roles.
+    /// The stored set that `object` would replace, if that update starts a rollout. The forecast
+    /// then describes that rollout, which can also add, remove and scale roles.
     pub rolls_from: Option<&'a Value>,
 }
 
-/// A set of either kind. A LeaderWorkerSet has one slice and one unit.
+/// A LeaderWorkerSet or a DisaggregatedSet. A LeaderWorkerSet has one slice and one [`Unit`].
 pub(super) struct Set<'a> {
     pub subject: Subject<'a>,
     /// The roles and sub-roles that are not scaled to 0. There is at least one.
     pub units: Vec<Unit<'a>>,
-    /// The others, which admission checks too.
+    /// The roles and sub-roles that are scaled to 0. Advice must be valid for them too, because
+    /// admission checks every role.
     empty_units: Vec<Unit<'a>>,
     pub slices: u64,
     /// The number of slices that a rollout updates at once, which is at least 1.
     pub updating_slices: u64,
-    /// The node label of the domain to which each slice is confined.
+    /// The topology key of `placementPolicy`, if each slice is limited to one domain.
     pub slice_topology: Option<String>,
-    /// A partition would hold a rollout.
+    /// Whether `partition` is above 0, so that a rollout would not update all groups.
     pub has_partition: bool,
-    /// The keys in the annotation `overrides`, if the set has it.
+    /// The parsed `overrides` annotation, if the set has one.
     pub overrides: Option<Value>,
 }
 
-/// A [scaling unit](ScalingUnit) with its groups.
+/// A role, a sub-role or a whole LeaderWorkerSet, with its groups. See [`ScalingUnit`].
 pub(super) struct Unit<'a> {
     /// `ROLE[/SUB-ROLE]`, or empty for a LeaderWorkerSet.
     pub name: String,
@@ -65,18 +67,20 @@ pub(super) struct Unit<'a> {
     pub spec: LeaderWorkerSetSpec,
     /// The desired groups per slice.
     pub replicas: u64,
-    /// The desired groups per slice of the whole role, which share a disruption budget.
+    /// The desired groups per slice across all sub-roles of the role. They share one disruption
+    /// budget.
     pub role_replicas: u64,
     pub is_sub_role: bool,
     pub limits: RoleLimits,
-    /// A sub-role of its role sets `maxSurge` or `maxUnavailable` itself.
+    /// Whether any sub-role of this role sets its own `maxSurge` or `maxUnavailable`.
     pub has_own_limits: bool,
-    /// Kueue admits the groups.
+    /// Whether Kueue admits the groups.
     pub is_queued: bool,
     pub groups: Vec<Group<'a>>,
-    /// A running leader if the set [is applied](Subject::is_applied), or else its template.
+    /// A running leader pod if the set [is applied](Subject::is_applied), or else the leader
+    /// template.
     pub leader: Value,
-    /// The same for a worker.
+    /// A running worker pod if the set is applied, or else the worker template.
     pub worker: Value,
 }
 
@@ -131,7 +135,8 @@ impl<'a> Set<'a> {
             let own = all.iter().filter(|group| group.belongs_to(key));
             own.cloned().collect()
         };
-        // The running groups show the value of a scaler. A new one starts at 1.
+        // For a role with an external scaler, infer `replicas` from the running groups. If the set
+        // has no groups yet, assume the scaler's initial value of 1.
         let desired = targets::desired_roles(&ds.spec, |key| {
             if all.is_empty() {
                 return Some(1);
@@ -182,7 +187,8 @@ impl<'a> Set<'a> {
         })
     }
 
-    /// Returns the set that the rollout [starts from](Subject::rolls_from), if it has groups.
+    /// Returns the set as it is [before the rollout](Subject::rolls_from), or `None` if there is no
+    /// rollout or that set has no groups.
     pub fn previous(&self) -> Option<Self> {
         Self::read(Subject {
             object: self.subject.rolls_from?,
@@ -190,19 +196,20 @@ impl<'a> Set<'a> {
         })
     }
 
-    /// Returns the desired groups per slice of the unit with this name, or 0 if there is none.
+    /// Returns the desired groups per slice of the named role or sub-role, or 0 if it does not
+    /// exist.
     pub fn replicas_of(&self, name: &str) -> u64 {
         let unit = self.units.iter().find(|unit| unit.name == name);
         unit.map_or(0, |unit| unit.replicas)
     }
 
-    /// Iterates over the units, including those that are scaled to 0.
+    /// Iterates over all roles and sub-roles, including those that are scaled to 0.
     pub fn all_units(&self) -> impl Iterator<Item = &Unit<'a>> {
         self.units.iter().chain(&self.empty_units)
     }
 
-    /// Returns whether a rollout needs added groups, which Kueue stops too early in a
-    /// LeaderWorkerSet.
+    /// Returns whether this is a LeaderWorkerSet under Kueue with `maxUnavailable: 0`. Its rollout
+    /// stalls, because the rollout needs surge groups and Kueue stops them too early.
     pub fn stalls_under_kueue(&self) -> bool {
         let stalls = |unit: &Unit<'_>| unit.is_queued && unit.limits.max_unavailable == 0;
         self.subject.kind == Kind::LeaderWorkerSet && self.units.iter().any(stalls)
@@ -222,18 +229,21 @@ impl<'a> Set<'a> {
         str_at(object, "/metadata/namespace") == str_at(self.subject.object, "/metadata/namespace")
     }
 
-    /// Returns the seconds that the slowest unit needs to load, if they are known for all.
+    /// Returns the model's load time in seconds for the slowest role, or `None` if the time is
+    /// unknown for any role.
     pub fn load_seconds(&self) -> Option<i64> {
         let loads: Option<Vec<i64>> = self.units.iter().map(Unit::load_seconds).collect();
         loads?.into_iter().max()
     }
 
-    /// Returns whether the model stops with one group of `unit`.
+    /// Returns whether `unit` has only one group in the whole set, so that losing it stops the
+    /// model.
     pub fn has_one_group_of(&self, unit: &Unit<'_>) -> bool {
         self.slices == 1 && unit.replicas == 1
     }
 
-    /// Returns the nodes without which no slice has a group of every unit.
+    /// Returns the nodes whose loss would stop the model, because every slice would lose all groups
+    /// of some role.
     pub fn critical_nodes(&self) -> BTreeSet<&'a str> {
         let of_slices = (0..self.slices).map(|slice| {
             let nodes = self.units.iter().flat_map(|unit| unit.shared_nodes(slice));
@@ -244,7 +254,7 @@ impl<'a> Set<'a> {
 }
 
 impl<'a> Unit<'a> {
-    /// Returns the unit of a LeaderWorkerSet with this spec.
+    /// Creates the single unit that represents a LeaderWorkerSet with this spec.
     fn new(spec: LeaderWorkerSetSpec, groups: Vec<Group<'a>>, is_applied: bool) -> Self {
         let templates = &spec.leader_worker_template;
         let running = groups.first().filter(|_| is_applied);
@@ -285,30 +295,31 @@ impl<'a> Unit<'a> {
         std::iter::once(&self.leader).chain(worker)
     }
 
-    /// Returns the node label of the domain that each group has to itself.
+    /// Returns the topology key of exclusive placement, which gives each group its own domain.
     pub fn topology(&self) -> Option<&str> {
         let annotated = annotation_of(&self.leader, annotation::EXCLUSIVE_TOPOLOGY);
         self.spec.group_topology().or(annotated)
     }
 
-    /// Returns `waitForReplacementSeconds`, if an eviction can get a spare.
+    /// Returns `waitForReplacementSeconds`, or `None` if an eviction would not start a surge group.
     pub fn wait_seconds(&self) -> Option<i64> {
         let policy = self.spec.disruption_policy.as_ref()?;
         let seconds = i64::from(policy.wait_for_replacement_seconds?);
-        (seconds > 0 && self.can_move()).then_some(seconds)
+        (seconds > 0 && self.supports_surge_eviction()).then_some(seconds)
     }
 
     /// Returns whether `waitForReplacementSeconds` would have an effect.
-    pub fn can_move(&self) -> bool {
+    pub fn supports_surge_eviction(&self) -> bool {
         self.spec.leader_worker_template.recreates_groups() && !self.is_queued && !self.is_sub_role
     }
 
-    /// Returns whether a rollout can keep a group of this unit only by adding one first.
+    /// Returns whether a rollout needs a surge group for this role. That is the case if
+    /// `maxUnavailable` is 0, or is so high that all groups could stop at once.
     pub fn needs_added_group(&self) -> bool {
         self.limits.max_unavailable == 0 || self.replicas <= self.limits.max_unavailable
     }
 
-    /// Returns whether anything keeps a group unready while it loads the model.
+    /// Returns whether a probe or a readiness gate keeps a group unready while it loads the model.
     pub fn has_probe(&self) -> bool {
         let is_probed =
             |it: &Value| it["readinessProbe"].is_object() || it["startupProbe"].is_object();
@@ -320,8 +331,8 @@ impl<'a> Unit<'a> {
         })
     }
 
-    /// Returns the median of the seconds that the groups have needed to load the model. A probe
-    /// that has flapped makes its group look slow.
+    /// Returns the median time in seconds that the groups took to load the model. A group looks
+    /// slower than it was if its readiness probe failed and recovered later.
     pub fn load_seconds(&self) -> Option<i64> {
         if !self.has_probe() {
             return None;
@@ -367,7 +378,8 @@ impl<'a> Group<'a> {
             && sub_role.is_none_or(|name| label_of(self.leader, ds_label::SUBROLE) == name)
     }
 
-    /// Returns the seconds from getting nodes to being ready, unless a container has restarted.
+    /// Returns the seconds from when the group was scheduled until it became ready. Returns `None`
+    /// if a pod is not ready or a container has restarted.
     fn load_seconds(&self, policy: StartupPolicy) -> Option<i64> {
         let (mut scheduled, mut ready) = (Vec::new(), Vec::new());
         for pod in self.pods() {
@@ -387,7 +399,7 @@ impl<'a> Group<'a> {
     }
 }
 
-/// Sorts pods into groups, and leaves out those without a leader.
+/// Sorts the pods that are not terminating into groups, and omits groups without a leader.
 fn groups(pods: &[Value]) -> Vec<Group<'_>> {
     let mut members: BTreeMap<(&str, &str), Vec<&Value>> = BTreeMap::new();
     for pod in pods {

@@ -1,13 +1,13 @@
 use lws_api::names::{ds_label, label};
 use serde_json::{Value, json};
 
-use super::Outcome::{
+use super::PredictedOutcome::{
     Blocked, Degraded, DownUntilCapacity, DownUntilNodeReturns, MayStall, Serves, Unprobed,
     Unprotected, WaitsForCapacity,
 };
 use super::{
-    Cluster, Forecast, OVERRIDES_WITH_CAPACITY, OVERRIDES_WITHOUT_CAPACITY, Outcome, Remedy,
-    Subject, forecast,
+    Cluster, Forecast, OVERRIDES_WITH_CAPACITY, OVERRIDES_WITHOUT_CAPACITY, PredictedOutcome,
+    Remedy, Subject, forecast,
 };
 use crate::model::Kind;
 use crate::testing::{at, merged};
@@ -16,7 +16,7 @@ mod annotations;
 mod max_unavailable;
 
 const GPU: &str = "nvidia.com/gpu";
-/// The seconds that every pod has needed to become ready.
+/// The seconds that every pod in the fixtures took to become ready.
 const LOAD: i64 = 600;
 const WAIT: &str = "disruptionPolicy: {waitForReplacementSeconds: 720}";
 const SURGE: &str =
@@ -169,14 +169,14 @@ impl Fixture {
     }
 }
 
-fn down(seconds: i64) -> Outcome {
-    Outcome::Down {
+fn down(seconds: i64) -> PredictedOutcome {
+    PredictedOutcome::Down {
         seconds: Some(seconds),
     }
 }
 
 #[test]
-fn room_counts_only_the_nodes_that_would_take_a_pod() {
+fn capacity_counts_only_the_nodes_that_would_take_a_pod() {
     for (count, node, expected) in [
         (0, "", "nodes"),
         (1, "", "nodes"),
@@ -212,7 +212,7 @@ fn room_counts_only_the_nodes_that_would_take_a_pod() {
 }
 
 #[test]
-fn pods_of_other_namespaces_take_room() {
+fn pods_of_other_namespaces_use_capacity() {
     let mut fixture = Fixture::lws("").with_nodes(2, "");
     let spec = merged(pod_spec(1), json!({"nodeName": "node-3"}));
     fixture
@@ -277,7 +277,7 @@ fn anti_affinity_of_another_pod_keeps_a_group_out_of_its_domain() {
 }
 
 #[test]
-fn confined_slice_needs_room_in_its_own_domain() {
+fn confined_slice_needs_capacity_in_its_own_domain() {
     for (node, expected) in [("", "nodes"), ("metadata: {labels: {rack: used}}", "yes")] {
         let mut fixture = Fixture::ds(1, ["", ""]).with_nodes(4, node);
         fixture.object["spec"]["placementPolicy"] = yaml("type: ExclusiveSlice, topology: rack");
@@ -286,7 +286,7 @@ fn confined_slice_needs_room_in_its_own_domain() {
 }
 
 #[test]
-fn each_sub_role_needs_room_and_gets_no_wait() {
+fn each_sub_role_needs_capacity_and_gets_no_wait() {
     for (free, expected) in [(4, "nodes"), (6, "yes")] {
         let mut fixture = Fixture::ds(1, ["replicas: 2", ""]).with_nodes(free, "");
         fixture.object["spec"]["roles"][0]["subRoles"] = json!([{"name": "p"}, {"name": "q"}]);
@@ -300,7 +300,7 @@ fn each_sub_role_needs_room_and_gets_no_wait() {
 }
 
 #[test]
-fn room_is_unknown_for_what_the_estimate_does_not_model() {
+fn capacity_is_unknown_for_what_the_estimate_does_not_model() {
     let term = "{requiredDuringSchedulingIgnoredDuringExecution: [{topologyKey: rack}]}";
     for (pod, expected) in [
         ("resourceClaims: [{name: gpus}]", "devices"),
@@ -363,10 +363,10 @@ fn node_selector_that_admission_has_added_restricts_the_pool() {
 }
 
 #[test]
-fn outcomes_follow_from_the_spec_and_the_room() {
+fn outcomes_follow_from_the_spec_and_the_free_capacity() {
     let both = format!("{WAIT}, {SURGE}");
     let hash = "groupIdentity: Hash, failurePolicy: {}";
-    let too_long = Outcome::LoadsTooLong {
+    let too_long = PredictedOutcome::LoadsTooLong {
         seconds: LOAD - 100,
         wait_seconds: 100,
     };
@@ -416,7 +416,7 @@ fn outcomes_follow_from_the_spec_and_the_room() {
 }
 
 #[test]
-fn room_on_the_drained_node_does_not_help_a_drain() {
+fn capacity_on_the_drained_node_does_not_help_a_drain() {
     let mut fixture = Fixture::lws(&format!("{WAIT}, {SURGE}"));
     fixture.cluster.nodes[0]["status"]["allocatable"][GPU] = json!("24");
     let outcomes = fixture.forecast().outcomes;
@@ -435,7 +435,7 @@ fn groups_on_one_node_are_lost_together() {
 }
 
 #[test]
-fn rollout_of_roles_needs_room_in_each_slice_that_rolls() {
+fn rollout_of_roles_needs_capacity_in_each_updating_slice() {
     for (slices, roles, free, expected) in [
         (1, ["", ""], 4, down(LOAD)),
         (1, ["", SURGE], 4, Serves),
@@ -459,7 +459,7 @@ fn rollout_of_roles_needs_room_in_each_slice_that_rolls() {
 }
 
 #[test]
-fn nothing_is_promised_without_a_probe() {
+fn serving_is_not_predicted_without_a_probe() {
     let fields = format!("{WAIT}, {SURGE}, {}", in_pod("containers: [{name: c}]"));
     let found = Fixture::lws(&fields).forecast();
     assert_eq!(
@@ -471,7 +471,7 @@ fn nothing_is_promised_without_a_probe() {
 }
 
 #[test]
-fn manifest_needs_room_for_its_own_groups_first() {
+fn manifest_needs_capacity_for_its_own_groups_first() {
     for (free, expected) in [(2, "nodes"), (4, "yes")] {
         let fixture = Fixture::new(Kind::LeaderWorkerSet, spec("")).with_nodes(free, "");
         assert_eq!(fixture.capacity(), expected);

@@ -1,25 +1,25 @@
-//! The answer to the question whether there is room.
+//! The result of a capacity estimate.
 
 use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-/// An estimate of whether further pods fit, from the best case to the worst. It does not foresee
-/// node autoscalers, preemption or the pending pods of others.
+/// An estimate of whether additional pods fit, ordered from best to worst. The estimate ignores
+/// node autoscalers, preemption and the pending pods of other workloads.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(tag = "answer", rename_all = "camelCase")]
 pub enum Capacity {
-    /// They fit.
+    /// The pods fit.
     Yes,
     /// Nothing is known to be missing, but the estimate is incomplete.
     Unknown {
-        /// The case that it does not cover.
+        /// The constraint that the estimate does not model.
         reason: UnknownReason,
     },
-    /// They do not fit.
+    /// The pods do not fit.
     No {
-        /// The first thing that is missing.
-        lack: Shortfall,
+        /// The first shortage that was found.
+        lack: MissingCapacity,
     },
 }
 
@@ -34,41 +34,44 @@ impl Capacity {
     }
 }
 
-/// Something that an estimate of room does not cover.
+/// Why free capacity could not be estimated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum UnknownReason {
     /// The nodes or the pods of the cluster were not listed.
     Cluster,
-    /// The quotas were not listed, or one that may not apply is full.
+    /// The ResourceQuotas could not be listed, or a quota that may or may not apply to the group is
+    /// exhausted.
     Quota,
-    /// A queue, a scheduling gate, gang scheduling or another scheduler decides.
+    /// Placement depends on Kueue, a scheduling gate, gang scheduling or a custom scheduler.
     Scheduler,
     /// The pods have ResourceClaims, or request a device that no node reports.
     Devices,
-    /// The pods have a required affinity or spread, or their slice has no domain yet.
+    /// The pods have a required affinity or a topology spread constraint, or their slice has not
+    /// been placed in a topology domain yet.
     Affinity,
-    /// The pods have a claim that is not known to suit every node.
+    /// The pods use a PersistentVolumeClaim that some nodes may be unable to mount.
     Volumes,
-    /// The pods use ports of their node.
+    /// The pods use host ports.
     HostPorts,
     /// The pods need a toleration that admission may add.
     Tolerations,
 }
 
-/// An unmet need of a further group. `role` is `ROLE[/SUB-ROLE]`, and empty for a LeaderWorkerSet.
+/// Why an additional group does not fit. `role` is `ROLE[/SUB-ROLE]`, or empty for a
+/// LeaderWorkerSet.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(tag = "kind", rename_all = "camelCase")]
-pub enum Shortfall {
+pub enum MissingCapacity {
     /// The usable nodes have too few free resources.
     Nodes {
         /// The role of the group.
         role: String,
-        /// The pods of the group.
+        /// The number of pods in the group.
         pods: u64,
-        /// Those of them that fit.
+        /// The number of the group's pods that fit.
         fitting: u64,
-        /// The extended resources of its largest pod.
+        /// The extended resources of the group's largest pod.
         devices: BTreeMap<String, u64>,
     },
     /// Under exclusive placement, no domain is both free of other groups and large enough.

@@ -21,8 +21,8 @@ use crate::plan::ownership::{
 type LeadersByIndex<'a> = BTreeMap<&'a str, &'a Pod>;
 
 impl GangSnapshot {
-    /// Returns the writes for orphaned PodGroups and duplicate Workloads. If the LeaderWorkerSet
-    /// has no Workload, the code that would create one adopts the orphan instead.
+    /// Returns the steps that adopt or delete orphaned PodGroups, and delete duplicate Workloads.
+    /// If the LeaderWorkerSet has no Workload, `native::plan` adopts the orphaned Workload instead.
     pub(crate) fn resolve_orphans(&self, lws: &Lws, leaders: &LeadersByIndex<'_>) -> Vec<Step> {
         let mut steps = Vec::new();
         for group in &self.orphaned_volcano_groups {
@@ -48,11 +48,11 @@ impl GangSnapshot {
         })
     }
 
-    /// Returns the Workload name that existing leaders use, without its random suffix, unless an
-    /// orphaned Workload has that name.
+    /// Returns the Workload name that existing leaders use, without its random suffix. Returns
+    /// `None` if an orphaned Workload already has that name.
     ///
-    /// A new name derives from the LeaderWorkerSet's UID, which a restore changes. The name is
-    /// part of the pod template, so keeping it avoids replacing all groups.
+    /// A new name would derive from the LeaderWorkerSet's UID, which a restore from backup changes.
+    /// The name is part of the pod template, so reusing the old name avoids replacing all groups.
     pub(super) fn inherited_workload_name<'a>(
         &self,
         lws: &Lws,
@@ -71,7 +71,8 @@ impl GangSnapshot {
     }
 }
 
-/// Adopts a `scheduling.k8s.io` PodGroup. If no pod uses it, the regular cleanup deletes it later.
+/// Returns the step that adopts an orphaned `scheduling.k8s.io` PodGroup of `lws`. If no pod uses
+/// the PodGroup, the regular cleanup deletes it later.
 fn pod_group(lws: &Lws, group: &PodGroup) -> Option<Step> {
     let meta = &group.meta;
     let is_adoptable = meta.controller_ref.is_none()

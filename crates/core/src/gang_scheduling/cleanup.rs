@@ -1,8 +1,8 @@
 //! Deletes unused PodGroups.
 //!
 //! A PodGroup can reach the cache before the pods that reference it, so it is deleted only after it
-//! has been continuously unused for a grace period. The exception is a *superseded* PodGroup, for
-//! which the provider can tell that no pod will join it.
+//! has been continuously unused for a grace period. A *superseded* PodGroup, which the provider
+//! knows that no pod will join, is deleted at once.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -47,7 +47,8 @@ impl LwsGangPlan {
             if has_uncached_leader(group) {
                 continue;
             }
-            // Without the grace period, a stale spec has had no time to catch up.
+            // If the deletion skips the grace period, first confirm that the cached spec is
+            // current. A stale cache has had no time to catch up.
             if remaining.is_some() {
                 self.needs_current_spec = true;
             }
@@ -62,7 +63,7 @@ impl LwsGangPlan {
 /// cache. The status of the leader StatefulSet or the owner of a worker StatefulSet reveals such a
 /// leader.
 ///
-/// A manager that takes over with a stalled pod watch would otherwise delete the PodGroups that its
+/// Without this check, a new manager with a stalled pod watch would delete the PodGroups that its
 /// predecessor created. No requeue is needed, because the watch event that updates the cache
 /// triggers a reconcile.
 fn uncached_leader_check(input: &LwsInput<'_>) -> impl Fn(&Meta) -> bool {

@@ -23,14 +23,15 @@ pub(crate) struct SchedulingStatus {
     pub unused: Vec<Uid>,
 }
 
-/// The result of the writes that the leader workload requires.
+/// The result of the Workload and PodGroup writes that must precede the leader StatefulSet or
+/// Deployment.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Prerequisites {
-    /// None of them failed or was skipped because of a failure.
+    /// No Workload or PodGroup write failed, or was skipped because of a failure.
     Written,
-    /// One of them was the first step to fail.
+    /// A Workload or PodGroup write was the first step to fail.
     Failed(SchedulingError),
-    /// Another step failed first, and they did not all succeed.
+    /// An unrelated step failed first, and not all Workload and PodGroup writes succeeded.
     Unknown,
 }
 
@@ -55,7 +56,8 @@ impl Prerequisites {
     }
 }
 
-/// Returns the reason of the condition if `step` fails, or `None` if it is no prerequisite.
+/// Returns the condition reason to report if `step` fails, or `None` if the step writes no required
+/// Workload or PodGroup.
 fn failure_reason(step: &Step) -> Option<SchedulingReason> {
     match step.purpose? {
         Purpose::GangWorkload => Some(SchedulingReason::WorkloadCreateFailed),
@@ -65,7 +67,8 @@ fn failure_reason(step: &Step) -> Option<SchedulingReason> {
 }
 
 impl SchedulingStatus {
-    /// Updates the condition if its state is known. Returns a warning if it changed and is False.
+    /// Updates the `WorkloadSchedulingCreated` condition if its state is known. Returns a warning
+    /// event if the condition changed and is False.
     pub fn update_condition(
         &self,
         lws: &Lws,
@@ -96,7 +99,8 @@ impl SchedulingStatus {
         Some(Event::warning(lws, reason, Action::Create, message))
     }
 
-    /// Returns `None` if the scheduling steps were skipped or more are still to come.
+    /// Returns whether the Workload and PodGroups were created. Returns `None` if their steps were
+    /// skipped, or are left to a later reconcile.
     fn result(&self, prerequisites: &Prerequisites) -> Option<Result<(), SchedulingError>> {
         if let Some(error) = &self.error {
             return Some(Err(error.clone()));

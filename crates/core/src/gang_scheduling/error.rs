@@ -50,7 +50,8 @@ impl SchedulingError {
         }
     }
 
-    /// Fails with all `errors` combined under the reason of the first, unless there are none.
+    /// Returns `Ok` if `errors` is empty. Otherwise joins their messages into one error, with the
+    /// reason of the first.
     pub(crate) fn combine(errors: Vec<Self>) -> Result<(), Self> {
         let Some(reason) = errors.first().map(|error| error.reason) else {
             return Ok(());
@@ -76,8 +77,8 @@ impl SchedulingError {
         )
     }
 
-    /// Reports that the leader and the workers are to be scheduled separately although the
-    /// LeaderWorkerSet uses the Workload of one of its owners. The webhook rejects this too.
+    /// Builds the error for scheduling the leader and the workers separately while the
+    /// LeaderWorkerSet uses an owner's Workload. The webhook rejects this combination too.
     pub(crate) fn roles_with_parent() -> Self {
         Self::new(
             SchedulingReason::Invalid,

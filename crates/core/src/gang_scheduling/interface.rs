@@ -14,7 +14,8 @@ use crate::model::{CompactMap, Lws, Pod, PodGroupRef, StatefulSet};
 use crate::plan::events::{Action, Event};
 use crate::plan::{OnError, Plan, PlanError, Purpose, Step};
 
-/// A LeaderWorkerSet whose leader StatefulSet or Deployment is about to be written.
+/// A provider's input for a LeaderWorkerSet whose leader StatefulSet or Deployment is about to be
+/// written.
 pub(crate) struct LwsInput<'a> {
     pub lws: &'a Lws,
     pub gangs: &'a GangSnapshot,
@@ -25,7 +26,7 @@ pub(crate) struct LwsInput<'a> {
     /// The annotations of the existing leader template, or of a leader that was restored from a
     /// backup.
     pub leader_annotations: Option<&'a CompactMap>,
-    /// `None` with `groupIdentity: Hash`.
+    /// The desired state of the leader StatefulSet, or `None` with `groupIdentity: Hash`.
     pub ordinals: Option<Ordinals<'a>>,
     pub now: Timestamp,
 }
@@ -55,12 +56,13 @@ impl LwsInput<'_> {
     }
 }
 
-/// The decision whether the leader workload may be written.
+/// Whether the leader StatefulSet or Deployment may be written.
 #[derive(Default)]
 pub(crate) enum GangReadiness {
-    /// It may be written, with these PodGroup annotations in its pod template.
+    /// The leader workload may be written, with these PodGroup annotations in its pod template.
     Ready(Option<PodGroupRef>),
-    /// It must wait, because its pods would not be scheduled as a gang.
+    /// The leader workload must not be written yet, because its pods would not be scheduled as a
+    /// gang.
     #[default]
     Blocked,
 }
@@ -69,15 +71,16 @@ pub(crate) enum GangReadiness {
 #[derive(Default)]
 pub(crate) struct LwsGangPlan {
     pub plan: Plan,
-    /// Whether `plan` may run only if the cached LeaderWorkerSet is current.
+    /// Whether `plan` may run only after confirming that the cached LeaderWorkerSet is up to date.
     pub needs_current_spec: bool,
     pub readiness: GangReadiness,
-    /// The input of the status condition.
+    /// The input for the `WorkloadSchedulingCreated` condition.
     pub status: SchedulingStatus,
 }
 
 impl LwsGangPlan {
-    /// Adds a step whose failure skips the leader workload and is reported in the condition.
+    /// Adds a required step. If it fails, the leader workload is not written, and the
+    /// `WorkloadSchedulingCreated` condition reports the error.
     pub(super) fn require(&mut self, step: Step, purpose: Purpose) {
         self.plan
             .steps
@@ -90,7 +93,7 @@ impl LwsGangPlan {
     }
 }
 
-/// A group whose leader exists.
+/// A provider's input for a group whose leader exists.
 pub(crate) struct GroupInput<'a> {
     pub lws: &'a Lws,
     pub gangs: &'a GangSnapshot,
@@ -100,7 +103,8 @@ pub(crate) struct GroupInput<'a> {
 }
 
 impl GroupInput<'_> {
-    /// Builds a warning event. Only the LeaderWorkerSet controller writes the status condition.
+    /// Builds a warning event about the group. Errors are reported this way because only the
+    /// LeaderWorkerSet controller writes the status condition.
     pub(super) fn warning(&self, reason: SchedulingReason, note: String) -> Event {
         Event::warning(self.lws, reason.as_str(), Action::Create, note).related(self.leader)
     }
@@ -111,9 +115,9 @@ impl GroupInput<'_> {
 pub(crate) struct GroupGangPlan {
     /// The writes, which apply even if the group is blocked.
     pub steps: Vec<Step>,
-    /// A write that nothing waits for, so that its failure does not affect the group.
+    /// A best-effort write, whose failure does not block the group.
     pub optional_step: Option<Step>,
-    /// A warning about the reason in `blocked`, unless that is a routine wait.
+    /// A warning event that explains `blocked`. `None` for a routine wait.
     pub event: Option<Event>,
     /// The reason why the leader must keep its scheduling gate and get no workers, if any.
     pub blocked: Option<SchedulingError>,

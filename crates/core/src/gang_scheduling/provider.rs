@@ -23,7 +23,7 @@ pub(crate) enum Provider {
 impl Provider {
     /// Plans the objects that must exist before the leader StatefulSet or Deployment is written.
     ///
-    /// Errors that affect only single groups are reported but do not block that write.
+    /// An error that affects only individual groups is reported, but does not block that write.
     pub fn plan_lws(self, input: &LwsInput<'_>, scheduling: &Scheduling) -> LwsGangPlan {
         let mut out = LwsGangPlan::default();
         let result = match self {
@@ -47,7 +47,8 @@ impl Provider {
             (Self::Native, Some(scheduling)) => native::plan_group(input, scheduling, &mut out),
             (Self::Volcano, _) => volcano::plan_group(input, &mut out),
         };
-        // For a routine wait, which needs no warning, providers set `blocked` and return `Ok`.
+        // Report an error as a warning event. For a routine wait, a provider instead sets `blocked`
+        // and returns `Ok`.
         if let Err(error) = result {
             out.event = Some(input.warning(error.reason, error.message.clone()));
             out.blocked = Some(error);
@@ -82,7 +83,8 @@ impl GangSnapshot {
         }
     }
 
-    /// Returns whether the PodGroups of a leader are usable, so that its gate can be removed.
+    /// Returns whether the PodGroups of a leader are usable, so that its scheduling gate can be
+    /// removed.
     pub(crate) fn has_pod_groups(&self, leader: &Pod, lws: &Lws) -> bool {
         match (self.provider(), &lws.spec.scheduling) {
             (Provider::Disabled | Provider::Native, None) => true,

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 
 use super::error::SchedulingError;
 use super::native::names::{PodGroupScope, worker_annotation};
-use super::native::parent::{self, Parent, TemplateSource};
+use super::native::parent::{self, Parent, WorkloadSource};
 use super::volcano::names as volcano;
 use crate::cache::{Cache, PodGroups, PriorityClasses};
 use crate::model::{
@@ -132,7 +132,7 @@ impl GangSnapshot {
 
     /// Returns the Workload that native PodGroups are created from, or `None` if it does not exist
     /// yet.
-    pub(super) fn source(&self, lws: &Lws) -> Result<Option<TemplateSource<'_>>, SchedulingError> {
-        TemplateSource::resolve(lws, &self.workloads, self.parent.as_ref())
+    pub(super) fn source(&self, lws: &Lws) -> Result<Option<WorkloadSource<'_>>, SchedulingError> {
+        WorkloadSource::resolve(lws, &self.workloads, self.parent.as_ref())
     }
 }

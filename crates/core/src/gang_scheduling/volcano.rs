@@ -1,7 +1,7 @@
 //! Gang scheduling with Volcano: one PodGroup per group and revision.
 //!
-//! Volcano takes the resources, priority, queue and topology of a group from its PodGroup alone, so
-//! the PodGroup must say everything that Volcano would otherwise read from the pods.
+//! Volcano reads the resources, priority, queue and topology of a group only from its PodGroup, so
+//! lws copies them there from the pod templates.
 //!
 //! With `spec.scheduling` and `groupIdentity: Ordinal`, the LeaderWorkerSet owns the PodGroups and
 //! creates them before the leaders. Otherwise each PodGroup is created for an existing leader,

@@ -7,7 +7,7 @@ pub struct Capabilities {
     pub workload_aware_scheduling: bool,
     /// The configured gang scheduler, if any.
     pub scheduler_provider: Option<SchedulerProvider>,
-    /// Kinds of the configured scheduler that the API server serves.
+    /// The kinds of the configured gang scheduler that the API server serves.
     pub served: ServedKinds,
     /// Whether sets can request ComputeDomains.
     pub compute_domains: DomainSupport,
@@ -15,7 +15,7 @@ pub struct Capabilities {
     pub disabled: DisabledFeatures,
 }
 
-/// The features that an installation switches off in order to grant fewer permissions.
+/// The features that an administrator has switched off, so that lws needs fewer RBAC permissions.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct DisabledFeatures {
     /// Whether the feature gate `ClaimDeletion` is off.
@@ -24,7 +24,7 @@ pub struct DisabledFeatures {
     pub disruption_policy: bool,
 }
 
-/// The support for [ComputeDomains](super::ComputeDomain).
+/// Whether lws can create NVIDIA [ComputeDomains](super::ComputeDomain) in this cluster.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum DomainSupport {
     /// The feature gate `AutoComputeDomain` is disabled.
@@ -45,11 +45,11 @@ pub enum SchedulerProvider {
     Volcano,
 }
 
-/// The kinds that the API server serves in the API group of the configured provider.
+/// The kinds that the API server serves in the API group of the configured gang scheduler.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ServedKinds {
-    /// Kind `Workload`, which Volcano does not have.
+    /// Whether the kind `Workload` is served. Volcano has no such kind.
     pub workload: bool,
-    /// Kind `PodGroup`, which both providers need.
+    /// Whether the kind `PodGroup` is served. Both gang schedulers need it.
     pub pod_group: bool,
 }

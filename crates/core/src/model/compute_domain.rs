@@ -1,4 +1,5 @@
-//! NVIDIA's ComputeDomains, their names, and the settings of both kinds of set that request them.
+//! NVIDIA's ComputeDomains, their names, and the annotations with which a LeaderWorkerSet or
+//! DisaggregatedSet requests them.
 
 use std::collections::BTreeMap;
 
@@ -14,16 +15,18 @@ use super::state::compute_domain::{
 };
 use super::{CompactMap, Ds, Lws, Meta};
 
-/// The number of characters that are kept of a longer name. A dash and a digest follow them.
+/// How many characters are kept when a ComputeDomain's name is too long. A dash and a digest
+/// replace the rest.
 const KEPT_LENGTH: usize = 52;
-/// The length of the digest of an owner's UID, and of the random part of a group's domain.
+/// The length of two parts of a ComputeDomain's name: the digest of the set's UID, and the random
+/// suffix for one group.
 const TOKEN_LENGTH: usize = 5;
 
-/// A cached ComputeDomain of `resource.nvidia.com/v1beta1`, or *domain*: the pods that may share
-/// GPU memory across nodes, over NVLink.
+/// A cached ComputeDomain of `resource.nvidia.com/v1beta1`, or *domain* for short. The pods in a
+/// domain can share GPU memory across nodes, over NVLink.
 ///
-/// NVIDIA's driver creates a ResourceClaimTemplate for it, which has the same name here. A pod
-/// joins the domain through a claim from that template, its *channel*.
+/// NVIDIA's driver creates a ResourceClaimTemplate for each domain, and lws gives both the same
+/// name. A pod joins the domain through a claim from that template, called the *channel*.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ComputeDomain {
     /// Metadata, with only the labels and annotations that the controllers read.
@@ -38,17 +41,19 @@ impl ComputeDomain {
         }
     }
 
-    /// Returns whether the domain was created for a set, which need not exist any more.
+    /// Returns whether lws created this ComputeDomain for a set. The set may have been deleted
+    /// since.
     pub fn is_managed(&self) -> bool {
         !self.meta.label(label::COMPUTE_DOMAIN_OWNER).is_empty()
             && (self.meta.lws_key().is_some() || self.meta.ds_key().is_some())
             && is_valid_name(&self.meta.key.name)
     }
 
-    /// Returns whether the domain belongs to the set with this name and UID.
+    /// Returns whether the ComputeDomain belongs to the set with this name and UID.
     ///
-    /// A set that is restored, or recreated after an orphaning deletion, has a new UID and adopts
-    /// templates with the old domain names. So the UID from which the name was derived counts too.
+    /// A set that is restored from a backup, or recreated after `--cascade=orphan`, has a new UID.
+    /// Its adopted pod templates still name the old domains. So a domain also belongs to the set if
+    /// its name derives from the set's name and the UID in its owner label.
     pub fn belongs_to(&self, set: &str, uid: &str) -> bool {
         let owner = self.meta.label(label::COMPUTE_DOMAIN_OWNER);
         let prefix = Self::prefix(set, owner);
@@ -56,34 +61,36 @@ impl ComputeDomain {
         !owner.is_empty() && (owner == uid || self.meta.key.name.starts_with(kept))
     }
 
-    /// Returns the start of the names of a set's domains. The UID keeps a new set of the same name
-    /// out of the domains that the pods of a deleted one still use.
+    /// Returns the name prefix of a set's ComputeDomains. It includes a digest of the UID, so that
+    /// a recreated set never shares a domain with the pods of the deleted set.
     pub fn prefix(set: &str, uid: &str) -> String {
         let digest: String = sha256_hex(uid).chars().take(TOKEN_LENGTH).collect();
         format!("{set}-{digest}")
     }
 
-    /// Returns a name for the domain of a new leader. It has a random part, so that a recreated
-    /// group never shares a domain with the pods that it replaces.
+    /// Returns a name for the ComputeDomain of a new group. The name has a random suffix, so that a
+    /// recreated group never shares a domain with the pods that it replaces.
     pub fn group_name(prefix: &str, revision: &str, group_index: &str, random: u128) -> String {
         let (group, token) = (short_key(group_index), safe_string(random, TOKEN_LENGTH));
         shorten(format!("{prefix}-{revision}-{group}-{token}"))
     }
 
-    /// Returns the name of the domain of one slice and revision.
+    /// Returns the name of the ComputeDomain for one slice and revision of a DisaggregatedSet.
     pub fn slice_name(ds: &Meta, slice: u32, revision: &str) -> String {
         let prefix = Self::prefix(&ds.key.name, ds.uid.as_str());
         shorten(format!("{prefix}-s{slice}-{revision}"))
     }
 
-    /// Returns the domain whose channel is among the `resourceClaims` of a pod or template.
+    /// Returns the name of the ComputeDomain that a pod or template joins through its
+    /// `resourceClaims`.
     pub fn claimed_by(claims: &[Value]) -> Option<&str> {
         let channel = claims.iter().find(|claim| Self::is_channel(claim))?;
         let name = channel.get("resourceClaimTemplateName")?.as_str();
         name.filter(|name| is_valid_name(name))
     }
 
-    /// Returns whether a claim of a pod or container has the name that is reserved for the channel.
+    /// Returns whether a claim of a pod or container is the *channel*: the claim through which the
+    /// pod joins its ComputeDomain. lws reserves a name for that claim.
     pub fn is_channel(claim: &Value) -> bool {
         claim.get("name").and_then(Value::as_str) == Some(COMPUTE_DOMAIN_CLAIM)
     }
@@ -100,8 +107,8 @@ fn shorten(name: String) -> String {
 }
 
 impl Lws {
-    /// Returns the domain that the pod templates of a DisaggregatedSet's child claim. This scans
-    /// them, so call it outside loops.
+    /// Returns the ComputeDomain that this LeaderWorkerSet's pod templates claim, if it is the
+    /// child of a DisaggregatedSet. This scans the templates, so avoid calling it in a loop.
     pub fn slice_domain(&self) -> Option<String> {
         self.meta.ds_key()?;
         let group = &self.spec.leader_worker_template;
@@ -111,7 +118,8 @@ impl Lws {
         })
     }
 
-    /// Returns a copy that does, or does not, request a domain for each group.
+    /// Returns a copy whose annotation requests a ComputeDomain for each group if `is_enabled`, and
+    /// requests none otherwise.
     #[must_use]
     pub fn with_group_domains(&self, is_enabled: bool) -> Self {
         let mut lws = self.clone();
@@ -124,14 +132,14 @@ impl Lws {
 }
 
 impl Ds {
-    /// Returns whether the pods of `role` join the domain of their slice.
+    /// Returns whether the pods of `role` join the ComputeDomain of their slice.
     pub fn shares_slice_domain(&self, role: &Role) -> bool {
         is_per_slice(&self.meta) && !opts_out(&role_annotations(role))
     }
 
-    /// Copies the set's request for slice domains to the roles that share them. A revision consists
-    /// of the roles, so that makes the request a part of it.
-    pub(super) fn with_marked_roles(mut self) -> Self {
+    /// Copies the set's `auto-compute-domain` annotation to each role that has not opted out. Only
+    /// the roles are hashed into a revision, so this makes the annotation part of the revision.
+    pub(super) fn with_annotated_roles(mut self) -> Self {
         if is_per_slice(&self.meta) {
             for role in &mut self.spec.roles {
                 if !opts_out(&role_annotations(role)) {
@@ -142,7 +150,7 @@ impl Ds {
         self
     }
 
-    /// Returns a copy that does not request slice domains.
+    /// Returns a copy that does not request a ComputeDomain for each slice.
     #[must_use]
     pub fn without_slice_domains(&self) -> Self {
         let mut ds = self.clone();
@@ -156,12 +164,11 @@ impl Ds {
     }
 }
 
-/// Returns the annotations of a role.
 pub(crate) fn role_annotations(role: &Role) -> BTreeMap<String, String> {
     role.unpack_metadata().annotations.unwrap_or_default()
 }
 
-/// Sets or removes the annotation that says whether a role shares the domain of its slice.
+/// Sets or removes the annotation that says whether a role joins the ComputeDomain of its slice.
 pub(crate) fn set_slice_domain(role: &mut Role, value: Option<&str>) {
     let mut metadata = role.unpack_metadata();
     let mut annotations = metadata.annotations.take().unwrap_or_default();

@@ -1,9 +1,11 @@
-//! Decodes stored objects one at a time, so that none can fail a list, a watch or a write.
+//! Decodes stored objects one at a time, so that one bad object cannot fail a list, a watch or a
+//! write.
 //!
-//! The API server stores values that the Rust types reject: timestamps after 9999-12-30, integers
-//! beyond 32 bits in custom resources, and JSON nested thousands of levels deep. Such a value is
-//! clamped or dropped and the rest is decoded, so the object is never mistaken for a deleted one.
-//! The same applies to the largest fields of an object that would need too much memory.
+//! The API server stores values that the Rust types reject. Examples are timestamps after
+//! 9999-12-30, integers beyond 32 bits in custom resources, and JSON nested thousands of levels
+//! deep. This module clamps or drops those values and decodes the rest, so the object is never
+//! mistaken for a deleted one. If an object would need too much memory, its largest fields are
+//! dropped.
 //!
 //! [`kube::core::DeserializeGuard`] is not enough. It still fails on bad metadata, and on deep
 //! nesting anywhere in the object.
@@ -26,21 +28,21 @@ use serde_path_to_error::Segment;
 
 use crate::model::unsupported::Unsupported;
 
-/// The limit on the [estimated](lws_api::json_size::JsonSize) memory of a stored object. It is
-/// above that of admission, so it leaves an admitted set and its children intact.
+/// The limit on the [estimated](lws_api::json_size::JsonSize) memory of a decoded object. The
+/// admission webhook has a lower limit, so an admitted set and its children never lose fields.
 const MAX_OBJECT_BYTES: usize = 16 << 20;
 /// The depth at which an object is truncated if serde_json rejects it. Real objects need about 20
 /// levels.
 const MAX_DEPTH: usize = 32;
-/// The number of invalid values that are dropped individually. Each costs a decoding attempt, so
-/// later attempts drop a whole second-level field, such as `status.conditions`.
+/// How many invalid values are dropped one by one. Each costs another decoding attempt, so later
+/// attempts drop a whole second-level field, such as `status.conditions`.
 const PRECISE_ATTEMPTS: usize = 8;
 /// The limit on decoding attempts. It exceeds the number of second-level fields of any kind.
 const MAX_ATTEMPTS: usize = 128;
 /// The maximum length of an error message, which can quote an arbitrarily long value.
 const MAX_ERROR_LEN: usize = 256;
-/// Prefix of the map keys whose string value `Value` parses as JSON, with a new recursion limit.
-/// Nesting such strings would overflow the stack.
+/// If a map key has this prefix, `serde_json` parses its string value as JSON, with a fresh
+/// recursion limit. Nesting those strings would overflow the stack, so the keys are dropped.
 const RESERVED_KEY: &str = "$serde_json::";
 
 /// An object without the values that `K` cannot represent. Use it as `Api<Lenient<K>>`.
@@ -52,7 +54,7 @@ pub struct Lenient<K, U = ()> {
     pub object: K,
     /// The values that were clamped or dropped.
     pub errors: DecodeErrors,
-    /// The parts of the stored spec that `object` lacks.
+    /// The fields of the stored spec that decoding dropped, and that `object` therefore lacks.
     pub unsupported: U,
 }
 
@@ -66,7 +68,8 @@ impl DecodeErrors {
         self.0.is_empty()
     }
 
-    /// Returns the error in the spec. A spec that has one must not be acted on or written back.
+    /// Returns the decoding error in the spec. If there is one, the caller must neither act on the
+    /// spec nor write it back.
     pub fn in_spec(&self) -> Option<&str> {
         self.0.get("spec").map(String::as_str)
     }
@@ -192,9 +195,11 @@ fn parse_object(json: &str, errors: &mut DecodeErrors) -> serde_json::Result<Val
     Ok(object)
 }
 
-/// Decodes `json` without loss. Returns `None` if that fails or `json` may have a reserved key.
+/// Decodes `json` without loss. Returns `None` if decoding fails, or if `json` may contain a key
+/// that starts with [`RESERVED_KEY`].
 fn decode_exactly<K: DeserializeOwned>(json: &str) -> Option<K> {
-    // Any escape other than those that Go writes for `&`, `<` and `>` could spell a reserved key.
+    // A Unicode escape could hide `RESERVED_KEY` from the search. So allow only the escapes that Go
+    // writes for `&`, `<` and `>`.
     let mut escapes = json
         .split('\\')
         .skip(1)
@@ -207,7 +212,7 @@ fn decode_exactly<K: DeserializeOwned>(json: &str) -> Option<K> {
     serde_json::from_str(json).ok()
 }
 
-/// Parses one level at a time, which confines an error to the value that has it.
+/// Parses JSON one nesting level at a time, so that an error drops only the invalid value.
 fn parse_truncating(
     raw: &RawValue,
     section: &str,
@@ -277,7 +282,7 @@ fn clamp_timestamps(value: &mut Value, section: &str, name: &str, errors: &mut D
     }
 }
 
-/// Removes the values that `K` rejects from `stored` until it decodes.
+/// Decodes `stored` as `K`, after removing each value that `K` rejects.
 pub(crate) fn decode_pruning<K: DeserializeOwned>(
     stored: &mut Value,
     errors: &mut DecodeErrors,
@@ -296,7 +301,8 @@ pub(crate) fn decode_pruning<K: DeserializeOwned>(
         };
         let path: Vec<_> = error.path().iter().take(depth).collect();
         let Some((Segment::Map { key }, path)) = path.split_first() else {
-            // The type of a custom resource requires a spec, but the installed CRD may not.
+            // The Rust type of a custom resource requires a spec, but the installed CRD may not. If
+            // the spec is missing, retry with an empty one.
             if let Some(fields) = stored.as_object_mut()
                 && !fields.contains_key("spec")
             {

@@ -16,8 +16,8 @@ use crate::model::unsupported::Unsupported;
 pub struct Ds {
     /// Metadata, with only the labels and annotations that the controllers read.
     pub meta: Meta,
-    /// The spec. It may have bypassed defaulting and validation, so use its accessors. Each
-    /// role that shares the ComputeDomain of its slice has the set's annotation for that.
+    /// The spec. It may have bypassed defaulting and validation, so read it through its accessors.
+    /// The set's `auto-compute-domain` annotation is copied to each role that has not opted out.
     pub spec: DisaggregatedSetSpec,
     /// Status as last written.
     pub status: DisaggregatedSetStatus,
@@ -26,9 +26,11 @@ pub struct Ds {
 }
 
 impl Ds {
-    /// Returns the disruption policy of the role that `child` runs, if this DisaggregatedSet
-    /// controls it. The groups of a removed role serve until the rollout has retired them, so they
-    /// keep the policy that was last copied to the child.
+    /// Returns the `disruptionPolicy` of the role that `child` runs, if this DisaggregatedSet
+    /// controls `child`.
+    ///
+    /// If the role was removed from the spec, returns the policy in the child's own spec, because
+    /// its groups serve until the rollout deletes them.
     pub fn disruption_policy_of<'a>(
         &'a self,
         child: &'a super::Lws,
@@ -63,7 +65,7 @@ impl From<DisaggregatedSet> for Ds {
             status: ds.status.unwrap_or_default(),
             unsupported: Unsupported::default(),
         }
-        .with_marked_roles()
+        .with_annotated_roles()
     }
 }
 
@@ -86,7 +88,8 @@ impl RoleScaler {
         &self.meta.key
     }
 
-    /// Returns the role and sub-role labels. The latter is empty if the whole role is scaled.
+    /// Returns the names of the role and the sub-role that this scaler resizes. The sub-role is
+    /// empty if the whole role is scaled.
     pub fn target(&self) -> (&str, &str) {
         (
             self.meta.label(ds_label::ROLE),

@@ -11,7 +11,7 @@ use lws_api::packed::Packed;
 use super::{Kind, Lws, Meta, Pod};
 
 /// The maximum number of requirements and values in a cached selector. Kubernetes accepts hundreds
-/// of thousands, which would be compared with every pod of the namespace.
+/// of thousands, and matching those against every pod would be too slow.
 const MAX_SELECTOR_TERMS: usize = 1000;
 
 /// A cached PodDisruptionBudget.
@@ -19,32 +19,32 @@ const MAX_SELECTOR_TERMS: usize = 1000;
 pub struct Pdb {
     /// Metadata, with only the labels and annotations that the controllers read.
     pub meta: Meta,
-    /// The spec. An oversized selector is dropped, so it matches no pod.
+    /// The spec. An oversized selector is dropped, so that the budget matches no pod.
     pub spec: Packed<PodDisruptionBudgetSpec>,
-    /// `status.disruptionsAllowed`. A change of the status triggers no reconcile, so only admission
-    /// may read this.
+    /// `status.disruptionsAllowed`. Only the webhooks may read this, because a change of the status
+    /// triggers no reconcile.
     pub allowed: Option<i32>,
 }
 
 impl Pdb {
-    /// Returns whether the budget is *closed*: it allows no disruption.
+    /// Returns whether the budget currently allows no disruption.
     pub fn is_closed(&self) -> bool {
         self.allowed == Some(0)
     }
 
-    /// Returns whether it enforces the `disruptionPolicy` of some set.
+    /// Returns whether lws created this budget to enforce the `disruptionPolicy` of a set.
     pub fn is_managed(&self) -> bool {
         let is_controlled_by = |kind| self.meta.controller_of_kind(kind).is_some();
         self.meta.key.name.ends_with("-groups")
             && (is_controlled_by(Kind::LeaderWorkerSet) || is_controlled_by(Kind::DisaggregatedSet))
     }
 
-    /// Decodes the selector. As in `policy/v1`, an absent one matches no pod.
+    /// Decodes the selector. As in `policy/v1`, a budget without a selector matches no pod.
     pub fn selector(&self) -> Option<PodSelector> {
         self.spec.unpack().selector.map(PodSelector)
     }
 
-    /// Returns whether it has `minAvailable: 0`, so that it refuses no eviction.
+    /// Returns whether the budget has `minAvailable: 0`, and so allows every eviction.
     pub fn is_unlimited(&self) -> bool {
         self.spec.unpack().min_available == Some(IntOrString::Int(0))
     }
@@ -92,8 +92,8 @@ impl PodSelector {
             .all(|(key, value)| self.required_value(key) == Some(value))
     }
 
-    /// Returns whether `matchLabels` has another value for one of `labels`, so that the selector
-    /// matches no pod that has them.
+    /// Returns whether `matchLabels` requires a different value for one of `labels`. The selector
+    /// then matches no pod with those labels.
     pub fn rules_out(&self, labels: &BTreeMap<String, String>) -> bool {
         labels
             .iter()
@@ -105,8 +105,8 @@ impl PodSelector {
     }
 }
 
-/// The labels of a LeaderWorkerSet's pods, as far as they are known. A cached pod lacks the user's
-/// labels, so those are taken from the current templates.
+/// The known labels of a LeaderWorkerSet's pods. The cache drops the user's labels from pods, so
+/// those labels are read from the current pod templates.
 #[derive(Clone, Debug)]
 pub struct MemberLabels {
     leader: BTreeMap<String, String>,
@@ -143,7 +143,8 @@ impl MemberLabels {
         }
     }
 
-    /// Looks up a label that the next leader, or else the next first worker, will have.
+    /// Looks up a label that a new leader will have, or a new worker with index 1 if `is_leader` is
+    /// false.
     pub fn of_new_pod(&self, is_leader: bool, key: &str) -> Option<&str> {
         let labels = if is_leader {
             &self.leader

@@ -49,9 +49,9 @@ pub enum Disruption {
 /// A resource claim that pods share.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GangClaim {
-    /// Name in the pod template.
+    /// The name by which the pod template refers to the claim.
     pub name: String,
-    /// The name of an existing ResourceClaim. Exactly one of this and `template` is set.
+    /// The name of an existing ResourceClaim. Exactly one of `claim` and `template` is set.
     pub claim: Option<String>,
     /// The name of the ResourceClaimTemplate from which a claim is created.
     pub template: Option<String>,
@@ -66,7 +66,7 @@ pub struct Workload {
     pub controller_ref: Option<WorkloadControllerRef>,
     /// The templates from which PodGroups are created (`spec.podGroupTemplates`).
     pub templates: Vec<StoredTemplate>,
-    /// Whether it has `compositePodGroupTemplates`, which this controller never creates.
+    /// Whether the Workload has `compositePodGroupTemplates`, which lws never creates.
     pub is_composite: bool,
 }
 
@@ -84,7 +84,7 @@ pub struct WorkloadControllerRef {
 /// A PodGroup template in a stored Workload.
 #[derive(Clone, Debug, PartialEq)]
 pub struct StoredTemplate {
-    /// Name in the Workload.
+    /// The name of the template within the Workload.
     pub name: Box<str>,
     /// The settings that each PodGroup of this template gets.
     pub settings: PodGroupSettings,
@@ -99,11 +99,12 @@ pub struct StoredTemplate {
 pub struct PodGroup {
     /// Metadata, with only the labels and annotations that the controllers read.
     pub meta: Meta,
-    /// All owner references. A merge patch that adds one must repeat the others.
+    /// All owner references. A merge patch replaces the whole list, so adding an owner needs them
+    /// all.
     pub owners: Packed<Vec<OwnerReference>>,
     /// The Workload name and template name from `spec.workloadRef`.
     pub workload_ref: Option<(Box<str>, Box<str>)>,
-    /// The settings in its spec, which were copied from the template.
+    /// The scheduling fields of the spec, which were copied from the Workload's template.
     pub settings: PodGroupSettings,
 }
 

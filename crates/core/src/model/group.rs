@@ -22,13 +22,14 @@ use super::numbers::count;
 use super::state::UnreadyRecord;
 use super::{IgnoredContainers, Pod, StatefulSet};
 
-/// A group as seen from its leader pod and the worker StatefulSet that this pod controls.
+/// A group of pods, represented by its leader pod and the worker StatefulSet that the leader
+/// controls.
 ///
-/// A view borrows both and allocates nothing. Its predicates take constant time, except for those
-/// that take pods as an argument.
+/// A view borrows both objects and allocates nothing. Its predicates take constant time, except for
+/// those that take pods as an argument.
 ///
-/// Whether a group is ready depends on who asks, but never on the
-/// [ignored containers](IgnoredContainers) of a worker. Each predicate explains how it differs:
+/// Different callers need different definitions of a ready group. All of them disregard the
+/// [ignored containers](IgnoredContainers) of a worker:
 ///
 /// | Predicate | Used for | Reads the workers from |
 /// |---|---|---|
@@ -56,9 +57,9 @@ pub struct GroupView<'a> {
 impl<'a> GroupView<'a> {
     /// Creates the view of a leader's group.
     ///
-    /// A recreated leader reuses its name, so `worker_sts` counts only if this very pod controls
-    /// it. The size is the one that the leader was created with, which differs from the spec during
-    /// a rollout.
+    /// `worker_sts` is ignored unless this leader controls it, because it may belong to an earlier
+    /// leader of the same name. The group size comes from the leader's annotation, which can differ
+    /// from the spec during a rollout.
     pub fn new(leader: &'a Pod, worker_sts: Option<&'a StatefulSet>) -> Self {
         Self {
             leader,
@@ -87,34 +88,32 @@ impl<'a> GroupView<'a> {
     }
 }
 
-/// Readiness and availability.
 impl<'a> GroupView<'a> {
-    /// Returns whether the group is *ready*: the leader and all replicas of the worker StatefulSet
-    /// are running and ready, and that StatefulSet is not in a rolling update. A terminating group
-    /// can still be ready.
+    /// Returns whether the group is *ready*: the leader and all workers are running and ready, and
+    /// the worker StatefulSet is not in a rolling update. A terminating group can still be ready.
     ///
-    /// This reads no worker pod. The StatefulSet should come from
-    /// [`Cache::with_ready_workers`](crate::cache::Cache::with_ready_workers), because its own
-    /// status lags behind the pods.
+    /// This reads the StatefulSet's status instead of the worker pods. That status lags behind the
+    /// pods, so take the StatefulSet from
+    /// [`Cache::with_ready_workers`](crate::cache::Cache::with_ready_workers).
     pub fn is_ready(self) -> bool {
         self.leader.is_running_and_ready() && self.has_required_sts(StatefulSet::is_ready)
     }
 
-    /// Returns whether the leader Deployment counts the group as ready.
+    /// Returns whether the Deployment of the leader pods counts the group as ready.
     ///
-    /// The Deployment paces a Hash rollout and sees only leaders, whose readiness gate follows
-    /// [`can_serve`](Self::can_serve). Numbers that are compared with its status must count as it
-    /// does, even while that gate lags behind the workers.
+    /// With `groupIdentity: Hash`, that Deployment performs the rollout. It sees only the leaders,
+    /// whose readiness gate follows [`can_serve`](Self::can_serve) with some delay. Use this
+    /// predicate for any count that is compared with the Deployment's status.
     pub fn is_ready_in_deployment(self) -> bool {
         self.leader.ready && !self.leader.meta.is_terminating()
     }
 
-    /// Returns whether every member exists and can serve requests. The workers are those of `pods`
-    /// that [have a worker's name](Self::has_worker_name).
+    /// Returns whether every pod of the group exists and can serve requests. The workers are those
+    /// `pods` that [have a worker's name](Self::has_worker_name).
     ///
-    /// This decides the `group-ready` readiness gate, so unlike [`is_ready`](Self::is_ready) it
-    /// cannot use the `Ready` condition of a pod that has the gate. It ignores owners, which may be
-    /// uncached or awaiting adoption while the group serves.
+    /// The result sets the `group-ready` readiness gate, so it must not depend on the `Ready`
+    /// condition of a pod with that gate. Owner references are ignored, because the owner of a
+    /// serving pod may be uncached or awaiting adoption.
     pub fn can_serve(
         self,
         pods: &[Arc<Pod>],
@@ -130,8 +129,8 @@ impl<'a> GroupView<'a> {
             && !self.named_members(pods).any(is_leaving)
     }
 
-    /// Returns the first of the [named members](Self::named_members) whose own status keeps the
-    /// group from [serving](Self::can_serve).
+    /// Returns the first pod of the group that is not running and ready. The `group-ready`
+    /// readiness gate and the containers that `failurePolicy` ignores do not count.
     pub fn first_unready_member(
         self,
         pods: &'a [Arc<Pod>],
@@ -142,17 +141,17 @@ impl<'a> GroupView<'a> {
     }
 
     /// Returns whether all pods exist and their containers are ready, apart from `ignored` ones.
-    /// `members` includes the leader. Returns `false` if the size is unknown.
+    /// `members` includes the leader. Returns `false` if the group size is unknown.
     ///
-    /// This ends the startup deadline. Unlike [`is_ready`](Self::is_ready), it depends on neither
-    /// readiness gates nor the heartbeats of nodes.
+    /// This is what a group must reach within `startupDeadlineSeconds`. Unlike
+    /// [`is_ready`](Self::is_ready), it depends on neither readiness gates nor node heartbeats.
     pub fn are_containers_ready(self, members: &[&Pod], ignored: &IgnoredContainers) -> bool {
         self.size.is_some_and(|size| count(members.iter()) >= size)
             && Self::longest_unready(members.iter().copied(), ignored).is_none()
     }
 
-    /// Returns the one of `members` that has lacked [ready containers](Self::are_containers_ready)
-    /// for the longest time.
+    /// Returns the pod whose containers have been unready for the longest time. Pods in which only
+    /// `ignored` containers are unready do not count.
     pub fn longest_unready<'p>(
         members: impl Iterator<Item = &'p Pod>,
         ignored: &IgnoredContainers,
@@ -162,26 +161,25 @@ impl<'a> GroupView<'a> {
             .min_by_key(|pod| pod.conditions.containers_unready_since())
     }
 
-    /// Returns the start of the startup deadline, which is when the last of the `members` was bound
-    /// to a node. Returns `None` if all are ready or one is unscheduled.
+    /// Returns the time from which `startupDeadlineSeconds` counts: when the last pod of the group
+    /// was bound to a node. Returns `None` if all pods are ready, or if a pod is unscheduled.
     pub fn starting_since(members: &[&Pod], ignored: &IgnoredContainers) -> Option<Timestamp> {
         if !members.iter().all(|pod| pod.is_bound()) {
             return None;
         }
         let unready = Self::longest_unready(members.iter().copied(), ignored)?;
         let bound_at = members.iter().filter_map(|pod| pod.bound_at()).max()?;
-        // The group may have been ready before it had a deadline, or while no manager ran. It then
-        // gets the whole period from when it became unready.
+        // The group may have been ready earlier, before the deadline was configured or while the
+        // controller was down. In that case, count from when it became unready.
         let reported = unready.conditions.containers_unready_since();
         Some(reported.map_or(bound_at, |since| since.max(bound_at)))
     }
 
-    /// Returns the time since which a container of the `members` is unready, if any is.
+    /// Returns the time since which the group has had an unready container that is not `ignored`.
     ///
-    /// Kubernetes keeps only the time since which any container of a pod is unready. That may be an
-    /// ignored one that has been down for hours, so a group with ignored containers has an
-    /// [`UnreadyRecord`] of the time at which another one was first found unready. Until that is
-    /// stored, the result is `now`.
+    /// Kubernetes records only since when any container of a pod has been unready. That may be an
+    /// ignored container that has been down for hours. So if containers are ignored, the controller
+    /// stores its own time in an [`UnreadyRecord`]. Until that is stored, the result is `now`.
     pub fn unready_since<'p>(
         self,
         members: impl Iterator<Item = &'p Pod>,
@@ -197,12 +195,12 @@ impl<'a> GroupView<'a> {
         Some(reported.max(recorded))
     }
 
-    /// Returns whether the group is ready at its full size. `workers` are the pods that it
-    /// [owns](Self::owns_worker).
+    /// Returns whether the group has all its pods, and all are ready. `workers` are the pods that
+    /// its StatefulSet [owns](Self::owns_worker).
     ///
-    /// A DisaggregatedSet retires other groups on the strength of this one. So unlike
-    /// [`is_ready`](Self::is_ready), this rejects a worker StatefulSet that was scaled to another
-    /// size than the leader's.
+    /// A DisaggregatedSet deletes old groups once this is true of new ones. So unlike
+    /// [`is_ready`](Self::is_ready), this is false if someone has scaled the worker StatefulSet
+    /// away from the group's size.
     pub fn are_all_pods_ready(self, workers: &[Arc<Pod>], ignored: &IgnoredContainers) -> bool {
         let runs_exactly_these = |sts: &StatefulSet| {
             usize::try_from(sts.replicas) == Ok(workers.len()) && sts.has_one_revision()
@@ -213,8 +211,8 @@ impl<'a> GroupView<'a> {
             && workers.iter().all(|pod| ignored.is_ready(pod))
     }
 
-    /// Returns whether the leader is among enough ready pods that are not terminating. `pods` are
-    /// the members with the group's index label, including the leader.
+    /// Returns whether the group has `size` pods that are ready and not terminating, including the
+    /// leader. `pods` are the pods with the group's index label.
     ///
     /// This needs neither StatefulSets nor a running controller, so a client can use it to check a
     /// status that may be outdated.
@@ -224,9 +222,9 @@ impl<'a> GroupView<'a> {
     }
 
     /// Returns the time from which the group is *available*: all its pods have been ready for
-    /// `min_ready_seconds`. `workers` are the pods that it [owns](Self::owns_worker).
+    /// `min_ready_seconds`. Returns `None` if a pod is missing or unready.
     ///
-    /// Returns `None` if a pod is missing or unready. See [`availability::available_at`].
+    /// `workers` are the pods that the group's StatefulSet [owns](Self::owns_worker).
     pub fn available_at(
         self,
         workers: &[Arc<Pod>],
@@ -236,7 +234,8 @@ impl<'a> GroupView<'a> {
         if !self.has_all_workers(workers) {
             return None;
         }
-        // A worker that only counts as ready reports no time at which it became so.
+        // Skip a worker in which only ignored containers are unready. It counts as ready, but has
+        // no transition time for that.
         let pods = self
             .pods(workers)
             .filter(|pod| pod.ready || !ignored.is_ready(pod));
@@ -244,46 +243,44 @@ impl<'a> GroupView<'a> {
     }
 }
 
-/// Startup.
 impl GroupView<'_> {
-    /// Returns whether the startup policy blocks the creation of the workers.
+    /// Returns whether `startupPolicy: LeaderReady` still delays the creation of the workers.
     pub fn waits_for_leader(self, policy: StartupPolicy) -> bool {
         match policy {
             StartupPolicy::LeaderCreated => false,
-            // The `group-ready` readiness gate waits for the workers, so waiting for it would
-            // deadlock.
+            // Ignore the leader's `group-ready` readiness gate. It waits for the workers, so
+            // waiting for it would deadlock.
             StartupPolicy::LeaderReady => !self.leader.is_ready_without_group(),
         }
     }
 
-    /// Returns whether the startup policy blocks the workers because of the leader's
-    /// containers. Unlike [`waits_for_leader`](Self::waits_for_leader), this never depends on the
-    /// leader's `Ready` condition, and so on none of the user's readiness gates.
+    /// Returns whether `startupPolicy: LeaderReady` delays the workers because the leader's
+    /// containers are not ready. Unlike [`waits_for_leader`](Self::waits_for_leader), this always
+    /// ignores the user's readiness gates.
     pub fn waits_for_leader_containers(self, policy: StartupPolicy) -> bool {
         policy == StartupPolicy::LeaderReady && !self.leader.containers_ready
     }
 }
 
-/// Revisions. `revision_key` is a value of the `template-revision-hash` label.
+/// In these methods, `revision_key` is a value of the `template-revision-hash` label.
 impl GroupView<'_> {
     /// Returns whether the leader was created from the current template.
     ///
-    /// `kubectl rollout restart` edits the template of the leader StatefulSet without a new
-    /// revision. A leader that predates such an edit of `leader_sts` is outdated too.
+    /// `kubectl rollout restart` edits the template of `leader_sts` without creating a revision. A
+    /// leader that was created before that edit is outdated too.
     pub fn has_updated_leader(self, revision_key: &str, leader_sts: Option<&StatefulSet>) -> bool {
         self.leader.meta.label(label::REVISION) == revision_key
             && leader_sts.is_none_or(|sts| !sts.supersedes(&self.leader.meta))
     }
 
-    /// Returns whether the group is *updated*: it has an
-    /// [updated leader](Self::has_updated_leader), and its worker StatefulSet has that revision.
+    /// Returns whether the group is *updated*: both its [leader](Self::has_updated_leader) and its
+    /// worker StatefulSet have the revision `revision_key`.
     pub fn is_updated(self, revision_key: &str, leader_sts: Option<&StatefulSet>) -> bool {
         self.has_updated_leader(revision_key, leader_sts)
             && self.has_required_sts(|sts| sts.meta.label(label::REVISION) == revision_key)
     }
 }
 
-/// Deletion.
 impl GroupView<'_> {
     /// Returns whether the leader or the worker StatefulSet is being deleted. The pods may still be
     /// ready.
@@ -292,8 +289,9 @@ impl GroupView<'_> {
             || self.worker_sts.is_some_and(|sts| sts.meta.is_terminating())
     }
 
-    /// Returns whether the leader is being deleted and so makes room for a new one. A finalizer
-    /// keeps an [exhausted](Pod::is_exhausted) leader, so that one is not recreated.
+    /// Returns whether the leader is terminating, and a new leader can take its place. This is
+    /// false for an [exhausted](Pod::is_exhausted) group (one that may not restart again), because
+    /// a finalizer holds its leader.
     pub fn is_recreating(self) -> bool {
         self.leader.meta.is_terminating() && !self.leader.is_exhausted()
     }
@@ -304,15 +302,15 @@ impl GroupView<'_> {
         !self.leader.meta.is_terminating() && !self.leader.is_terminal()
     }
 
-    /// Returns whether nothing in progress within the group can remove one of its pods. That
-    /// includes a change to the worker StatefulSet that its controller has yet to observe.
+    /// Returns whether the group is serving, and none of its pods is about to be removed. An edit
+    /// of the worker StatefulSet that Kubernetes has not yet observed could remove a pod, so it
+    /// makes this false.
     pub fn is_stable(self, workers: &[Arc<Pod>]) -> bool {
         self.health_with(workers, true).is_serving()
             && self.has_required_sts(StatefulSet::is_observed)
     }
 }
 
-/// Members.
 impl<'a> GroupView<'a> {
     /// Returns whether the group is known to have more pods than its leader.
     pub fn needs_workers(self) -> bool {
@@ -324,8 +322,8 @@ impl<'a> GroupView<'a> {
         self.needs_workers() && self.worker_sts.is_none()
     }
 
-    /// Returns whether `pod`, which is named `<worker StatefulSet>-<ordinal>`, is controlled by
-    /// that StatefulSet and within the group's size.
+    /// Returns whether the group's worker StatefulSet controls `pod`, and `ordinal` is below the
+    /// group size. `pod` must be named `<worker StatefulSet>-<ordinal>`.
     pub fn owns_worker(self, ordinal: u32, pod: &Pod) -> bool {
         let (Some(sts), Some(size)) = (self.worker_sts, self.size) else {
             return false;
@@ -333,15 +331,15 @@ impl<'a> GroupView<'a> {
         (1..size).contains(&ordinal) && pod.meta.is_controlled_by(&sts.meta.uid)
     }
 
-    /// Returns whether `workers`, the pods that the group [owns](Self::owns_worker), are all that
-    /// it needs. Returns `false` if the size is unknown.
+    /// Returns whether the group has all its workers. `workers` are the pods that its StatefulSet
+    /// [owns](Self::owns_worker). Returns `false` if the group size is unknown.
     pub fn has_all_workers(self, workers: &[Arc<Pod>]) -> bool {
         self.size
             .is_some_and(|size| count(workers.iter()) == size.saturating_sub(1))
     }
 
-    /// Returns whether `pod` has one of the names that the group's workers get. Unlike
-    /// [`owns_worker`](Self::owns_worker), this also holds for a worker of a previous leader.
+    /// Returns whether `pod` is named like a worker of this group. Unlike
+    /// [`owns_worker`](Self::owns_worker), this is also true for a worker of a previous leader.
     pub fn has_worker_name(self, pod: &Pod) -> bool {
         let Some(ordinal) = worker_ordinal_of(self.leader, pod) else {
             return false;
@@ -352,9 +350,9 @@ impl<'a> GroupView<'a> {
                 .is_none_or(|last| ordinal <= last)
     }
 
-    /// Returns whether `pod` is named after the leader pod, although the group's workers are not.
-    /// Upstream v0.10 adds such workers to a Hash group. They are not members, so neither they nor
-    /// their deletion fail the group.
+    /// Returns whether `pod` is a duplicate worker, which upstream v0.10 adds to a group with
+    /// `groupIdentity: Hash`. Duplicates are named after the leader's pod name, and real workers
+    /// after its hostname. A duplicate is not a member, so it cannot make the group fail.
     // Test: `duplicate_workers_do_not_affect_the_group`.
     pub(crate) fn is_duplicate(self, pod: &Pod) -> bool {
         let leader = &*self.leader.key().name;
@@ -366,8 +364,8 @@ impl<'a> GroupView<'a> {
             && parse_ordinal(&pod.key().name).is_some_and(|(parent, _)| parent == leader)
     }
 
-    /// Returns the leader, and then those of `pods` that
-    /// [have a worker's name](Self::has_worker_name).
+    /// Returns the leader, followed by the `pods` that are [named like its
+    /// workers](Self::has_worker_name).
     pub fn named_members(self, pods: &'a [Arc<Pod>]) -> impl Iterator<Item = &'a Pod> {
         let workers = pods
             .iter()
@@ -379,7 +377,7 @@ impl<'a> GroupView<'a> {
     /// Returns the highest ordinal that a worker can have, or `None` if it is unknown.
     fn last_worker_ordinal(self) -> Option<u32> {
         // A StatefulSet that kubernetes-sigs/lws created may have more replicas than the leader's
-        // `size` annotation implies.
+        // `size` annotation implies, so use the larger number.
         let by_sts = self
             .worker_sts
             .and_then(|sts| u32::try_from(sts.replicas).ok());

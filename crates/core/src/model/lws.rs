@@ -10,19 +10,27 @@ use super::numbers::unsigned;
 use super::{Meta, ObjectKey, state};
 use crate::model::unsupported::Unsupported;
 
-/// The reason of the condition `ReplicaFailure` while a pod keeps
-/// [lacking its claim](super::Pod::lacks_claim). Kubernetes does not say why in the pod's status,
-/// so this is treated like an exceeded quota, which is the cause that waiting can end.
+/// The condition that is true while a pod or another object of a set cannot be created or updated.
+pub const REPLICA_FAILURE: &str = "ReplicaFailure";
+/// The condition that is true while a ResourceQuota rejects a pod or another object of a set.
+/// [`REPLICA_FAILURE`] is then true too, but its transition time may be from an earlier failure.
+pub const QUOTA_EXCEEDED: &str = "QuotaExceeded";
+/// The condition that is present while an eviction waits for a surge group (an extra group that
+/// replaces the evicted one), and until the set is back at its size.
+pub const SURGE_EVICTION: &str = "SurgeEviction";
+/// The reason of the `ReplicaFailure` condition while a pod's [ResourceClaim is not being
+/// created](super::Pod::lacks_claim). Kubernetes does not report why. lws assumes an exceeded
+/// quota, because that is the cause that can resolve itself.
 pub const CLAIM_MISSING: &str = "ClaimMissing";
 
 /// A cached LeaderWorkerSet.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Lws {
-    /// Metadata with all labels and annotations, because workloads inherit them. A child that
-    /// predates slices has the label of slice 0 here.
+    /// Metadata with all labels and annotations, because StatefulSets and Deployments inherit them.
+    /// If upstream v0.9 created this set for a DisaggregatedSet, a label for slice 0 is added here.
     pub meta: Meta,
-    /// The spec. It may have bypassed defaulting and validation, so use its accessors. Its
-    /// placement policy includes the effect of the exclusive-topology annotations.
+    /// The spec. It may have bypassed defaulting and validation, so read it through its accessors.
+    /// The exclusive-topology annotations are already merged into `placementPolicy`.
     pub spec: LeaderWorkerSetSpec,
     /// Status as last written.
     pub status: LeaderWorkerSetStatus,
@@ -36,25 +44,26 @@ impl Lws {
         &self.meta.key
     }
 
-    /// Returns the groups outside a DisaggregatedSet rollout: `initial-replicas`, or else
-    /// `spec.replicas`.
+    /// Returns the number of groups that this set has when no DisaggregatedSet rollout is scaling
+    /// it. That is the `initial-replicas` annotation, or else `spec.replicas`.
     pub fn full_size(&self) -> u32 {
         state::initial_replicas(&self.meta).unwrap_or(unsigned(self.spec.replicas()))
     }
 
-    /// Returns whether this is the child of a DisaggregatedSet that upstream v0.9 created. That
-    /// release had no slices, so the child has none in its name and in the labels of its pods.
+    /// Returns whether upstream v0.9 created this set for a DisaggregatedSet. That release had no
+    /// slices, so neither the set's name nor its pod labels have a slice index.
     pub(crate) fn predates_slices(&self) -> bool {
         is_named_without_slice(&self.key().name, |key| self.meta.labels.get(key))
     }
 
-    /// Returns whether the status reports that a pod or another object cannot be written.
+    /// Returns whether the `ReplicaFailure` condition is true: a pod or another object of the set
+    /// cannot be created or updated.
     pub fn has_failed_write(&self) -> bool {
         let mut conditions = self.status.conditions.iter();
-        conditions.any(|it| it.type_ == "ReplicaFailure" && it.status == "True")
+        conditions.any(|it| it.type_ == REPLICA_FAILURE && it.status == "True")
     }
 
-    /// Returns whether a revision *has worked*: one of its groups has been available.
+    /// Returns whether any group of `revision` has ever been available, according to the status.
     pub fn was_ever_available(&self, revision: &str) -> bool {
         self.status
             .ever_available_revisions
@@ -68,38 +77,41 @@ impl Lws {
         failing.find(|it| it.revision == revision)
     }
 
-    /// Returns whether a revision is *failing*: its groups have had nodes, and do not start. See
-    /// `docs/design/failing-revisions.md`.
+    /// Returns whether the status lists `revision` as *failing*: its groups were scheduled, but
+    /// fail to start. See `docs/design/failing-revisions.md`.
     pub fn is_failing(&self, revision: &str) -> bool {
         self.failure_of(revision).is_some()
     }
 
-    /// Returns the time since which a revision [is failing](Self::is_failing).
+    /// Returns the time since which the groups of `revision` have been [failing to
+    /// start](Self::is_failing).
     pub fn failing_since(&self, revision: &str) -> Option<Timestamp> {
         Some(self.failure_of(revision)?.time.as_ref()?.0)
     }
 
-    /// Returns the time since which the one revision of a DisaggregatedSet's child is failing.
+    /// Returns the time since which this set's groups have been failing to start. Use it only for
+    /// the child of a DisaggregatedSet, which has a single revision.
     pub fn role_failing_since(&self) -> Option<Timestamp> {
         self.failing_since(&self.status.failing_revisions.first()?.revision)
     }
 
-    /// Returns whether the one revision of a DisaggregatedSet's child [has
-    /// worked](Self::was_ever_available).
+    /// Returns whether any group of this set has ever been available. Use it only for the child of
+    /// a DisaggregatedSet, which has a single revision.
     pub fn was_role_ever_available(&self) -> bool {
         !self.status.ever_available_revisions.is_empty()
     }
 
-    /// Returns `waitForReplacementSeconds`.
+    /// Returns `disruptionPolicy.waitForReplacementSeconds`: how long an eviction may wait for a
+    /// replacement group.
     pub fn replacement_wait(&self) -> Option<SignedDuration> {
         let policy = self.spec.disruption_policy.as_ref()?;
         let seconds = policy.wait_for_replacement_seconds?;
         Some(SignedDuration::from_secs(seconds.max(0).into()))
     }
 
-    /// Returns whether the leaders record that their group [was ready](state::was_ready). The
-    /// deadlines, `avoidNodes` and evictions need that, to tell a failed start from a later
-    /// failure.
+    /// Returns whether each leader is annotated once its group [has been ready](state::was_ready).
+    /// The deadlines of `failurePolicy`, `avoidNodes` and `disruptionPolicy` need that annotation
+    /// to tell a failed start from a later failure.
     pub fn records_readiness(&self) -> bool {
         let spec = &self.spec;
         let has_deadline = spec
@@ -111,29 +123,31 @@ impl Lws {
             || spec.disruption_policy.is_some()
     }
 
-    /// Returns whether the status reports that a ResourceQuota rejects an object of the set, or
-    /// [may reject a claim](CLAIM_MISSING).
+    /// Returns whether the status reports that a ResourceQuota rejects an object of the set. A
+    /// [missing ResourceClaim](CLAIM_MISSING) counts too, because a quota may be the cause.
     pub fn exceeds_quota(&self) -> bool {
         self.over_quota_since().is_some()
     }
 
-    /// Returns the time since which [`Self::exceeds_quota`] has been true.
+    /// Returns the time since which the status has reported [an exceeded
+    /// quota](Self::exceeds_quota).
     pub(crate) fn over_quota_since(&self) -> Option<Timestamp> {
         let conditions = self.status.conditions.iter();
         conditions
             .filter(|it| match it.type_.as_str() {
-                "ReplicaFailure" => it.reason == CLAIM_MISSING,
-                kind => kind == "QuotaExceeded",
+                REPLICA_FAILURE => it.reason == CLAIM_MISSING,
+                kind => kind == QUOTA_EXCEEDED,
             })
             .filter(|it| it.status == "True")
             .map(|it| it.last_transition_time.0)
             .min()
     }
 
-    /// Returns whether the status reports that a spare group stands in for an evicted one.
+    /// Returns whether the set has the `SurgeEviction` condition. It is present while the set runs
+    /// an extra group to replace a group that is being evicted.
     pub fn has_surge_eviction(&self) -> bool {
         let mut conditions = self.status.conditions.iter();
-        conditions.any(|it| it.type_ == "SurgeEviction")
+        conditions.any(|it| it.type_ == SURGE_EVICTION)
     }
 
     /// Estimates the memory of the templates, labels and annotations as JSON trees, in bytes.
@@ -161,8 +175,9 @@ impl From<LeaderWorkerSet> for Lws {
     }
 }
 
-/// Puts a child that [predates slices](Lws::predates_slices) into slice 0, as upstream v0.10 does.
-/// Its pod templates stay as they are, because a new label would restart the pods.
+/// Adds the label for slice 0 to a DisaggregatedSet's child that [was created before slices
+/// existed](Lws::predates_slices), as upstream v0.10 does. The pod templates are not labeled,
+/// because that would restart the pods.
 // Test: `children_without_slices_are_adopted_as_slice_0`.
 fn default_slice(metadata: &mut ObjectMeta) {
     if let (Some(name), Some(labels)) = (&metadata.name, &mut metadata.labels)
@@ -181,10 +196,11 @@ fn is_named_without_slice<'a>(name: &str, label: impl Fn(&str) -> Option<&'a str
     }
 }
 
-/// Limits the claim templates of a terminating set. Admission allows any update of such a set, and
-/// an incomplete template takes up to 20 times its size in memory.
+/// Limits the number of `volumeClaimTemplates` that are cached for a terminating set. The webhook
+/// allows any update of a terminating set, and an incomplete template can take 20 times its size in
+/// memory.
 pub(super) fn limit_claim_templates(spec: &mut LeaderWorkerSetSpec) {
-    /// About the most volumes that a node can attach.
+    /// Roughly the largest number of volumes that a node can attach.
     const MAX_TEMPLATES: usize = 128;
     if let Some(claims) = &mut spec.leader_worker_template.volume_claim_templates {
         let named = claims.iter().filter(|claim| !claim.name().is_empty());

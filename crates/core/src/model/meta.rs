@@ -113,19 +113,21 @@ impl ControllerRef {
 pub struct Meta {
     /// The namespace and name, under which the object is cached.
     pub key: ObjectKey,
-    /// The identity of the object, which distinguishes it from earlier ones of the same name.
+    /// The UID, which distinguishes the object from earlier objects of the same name.
     pub uid: Uid,
-    /// The version that was observed, for preconditions and to tell whether a write is cached.
+    /// The observed resourceVersion. It is used in preconditions, and to tell whether the cache has
+    /// seen a write.
     pub resource_version: Arc<str>,
-    /// The counter of spec changes, or 0 for an object that has none.
+    /// `metadata.generation`, or 0 if the object has none.
     pub generation: i64,
     /// Creation time, from the API server's clock.
     pub creation_timestamp: Option<Timestamp>,
     /// Set once the object is being deleted. For a pod, it is the end of the grace period.
     pub deletion_timestamp: Option<Timestamp>,
-    /// The labels that were kept: see [`Meta::filtered`] and [`Meta::all`].
+    /// The cached labels. [`Meta::filtered`] keeps only those that the controllers read, and
+    /// [`Meta::all`] keeps all.
     pub labels: CompactMap,
-    /// The annotations that were kept, by the same rule as the labels.
+    /// The cached annotations, which are filtered like the labels.
     pub annotations: CompactMap,
     /// All finalizers, because a merge patch replaces the whole list.
     pub finalizers: CompactList,
@@ -143,8 +145,8 @@ impl Meta {
         Self::with_keys(meta, is_cached_key)
     }
 
-    /// Converts the metadata of a DisaggregatedSet, whose Volcano annotations apply to its roles.
-    /// They are not kept for other kinds, because Volcano adds such annotations to pods.
+    /// Converts the metadata of a DisaggregatedSet, and also keeps its Volcano annotations, which
+    /// apply to its roles. Other kinds drop those annotations, because Volcano adds them to pods.
     pub(super) fn filtered_for_ds(meta: &ObjectMeta) -> Self {
         Self::with_keys(meta, |key| {
             is_cached_key(key)
@@ -195,15 +197,15 @@ impl Meta {
 
     /// Returns whether the object is being deleted with `--cascade=orphan`.
     ///
-    /// The garbage collector removes this finalizer after the owner references of the dependents,
-    /// and the object can outlive it. A cached dependent may then still show its owner, so deleting
-    /// it needs a resourceVersion precondition too.
+    /// The garbage collector first removes the dependents' owner references, and then this
+    /// finalizer. The object can outlive the finalizer while a cached dependent still shows its
+    /// owner. So a deletion of a dependent also needs a resourceVersion precondition.
     pub fn orphans_dependents(&self) -> bool {
         self.has_finalizer("orphan")
     }
 
-    /// Returns whether the object is terminating, and only finalizers of other programs keep it.
-    /// The garbage collector leaves its dependents alone for as long as that lasts.
+    /// Returns whether the object is terminating, but is held only by finalizers of other programs.
+    /// The garbage collector deletes none of its dependents until those finalizers are removed.
     pub fn stalls_collection(&self) -> bool {
         self.is_terminating()
             && !self.finalizers.is_empty()
@@ -230,24 +232,20 @@ impl Meta {
             .filter(|owner| owner.kind == kind.name())
     }
 
-    /// Returns the key of the LeaderWorkerSet in the object's *name label*,
-    /// `leaderworkerset.sigs.k8s.io/name`. Anyone can set that label, so it is no proof of
-    /// ownership.
+    /// Returns the key of the LeaderWorkerSet that the label `leaderworkerset.sigs.k8s.io/name`
+    /// names. Anyone can set that label, so it does not prove ownership.
     pub fn lws_key(&self) -> Option<ObjectKey> {
-        let name = self.label(label::NAME);
-        if name.is_empty() {
-            return None;
-        }
-        Some(self.key.sibling(name))
+        self.key_in_label(label::NAME)
     }
 
-    /// Returns the key of the DisaggregatedSet in the object's name label,
-    /// `disaggregatedset.x-k8s.io/name`.
+    /// Returns the key of the DisaggregatedSet that the label `disaggregatedset.x-k8s.io/name`
+    /// names.
     pub fn ds_key(&self) -> Option<ObjectKey> {
-        let name = self.label(ds_label::NAME);
-        if name.is_empty() {
-            return None;
-        }
+        self.key_in_label(ds_label::NAME)
+    }
+
+    fn key_in_label(&self, label: &str) -> Option<ObjectKey> {
+        let name = self.labels.get(label).filter(|name| !name.is_empty())?;
         Some(self.key.sibling(name))
     }
 
@@ -298,8 +296,8 @@ const TOOL_KEYS: &[&str] = &[
 /// Returns whether `key` is a *tool key*: a label or annotation by which a deployment tool, such as
 /// Argo CD, tracks its objects.
 ///
-/// Children must not inherit it: the tool would find objects that are not in its manifests and
-/// prune them.
+/// The objects that lws creates must not inherit these keys. The tool would prune the objects,
+/// because they are not in its manifests.
 pub fn is_tool_key(key: &str) -> bool {
     TOOL_KEYS.iter().any(|prefix| key.starts_with(prefix))
 }

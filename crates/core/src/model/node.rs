@@ -1,4 +1,4 @@
-//! Nodes, of which only the `Ready` condition and what decides the placement of pods are read.
+//! Nodes. The cache keeps only the `Ready` condition and the fields that affect scheduling.
 
 pub(super) mod filter;
 
@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::Taint;
 
 use super::{CompactList, CompactMap, Meta, is_positive, wire};
 
-/// The taints with which `kubectl drain` and node autoscalers mark a node that they empty.
+/// The taints that `kubectl drain` and node autoscalers put on a node that they drain.
 pub(crate) const DRAIN_TAINTS: [&str; 3] = [
     "node.kubernetes.io/unschedulable",
     "ToBeDeletedByClusterAutoscaler",
@@ -23,7 +23,8 @@ pub struct Node {
     pub state: NodeState,
     /// Whether the node is marked unschedulable, or tainted for a drain.
     pub is_cordoned: bool,
-    /// The taints that reserve the node for certain pods, without those that describe its state.
+    /// The taints that reserve the node for certain pods. Taints for node conditions and drains are
+    /// left out.
     pub taints: Box<[NodeTaint]>,
     /// The names of the allocatable extended resources, such as `nvidia.com/gpu`.
     pub extended_resources: CompactList,
@@ -107,8 +108,8 @@ impl From<wire::WireNode> for Node {
                 annotations: CompactMap::default(),
                 ..Meta::all(&node.metadata.object_meta)
             },
-            // Without a transition time, `Timestamp::MAX` keeps the timeouts for an unready node
-            // from ever expiring.
+            // If the transition time is missing, use `Timestamp::MAX`, so that no timeout for an
+            // unready node expires.
             state: match ready.map(|c| c.status.as_str()) {
                 None | Some("True") => NodeState::Ready(since.unwrap_or_default()),
                 Some("Unknown") => NodeState::Unreachable(since.unwrap_or(Timestamp::MAX)),

@@ -27,10 +27,10 @@ use super::{
 
 const DEFAULT_GRACE_PERIOD_SECONDS: u32 = 30;
 const OVERDUE_AFTER: jiff::SignedDuration = jiff::SignedDuration::from_mins(1);
-/// The message of a failed pod, which starts with the cause, is truncated to this many characters
-/// to bound the cache's memory.
+/// The message of a failed pod is truncated to this many characters, to bound the cache's memory.
+/// The cause is at its start.
 const MAX_FAILURE_MESSAGE_CHARS: usize = 256;
-/// The total size of the terms of a preferred node affinity that are kept.
+/// The size limit, in bytes, for the cached terms of a pod's preferred node affinity.
 const MAX_NODE_PREFERENCES_BYTES: usize = 4096;
 
 /// The stage of a pod's lifecycle, from `status.phase`.
@@ -54,10 +54,10 @@ pub enum Phase {
 pub struct Restart {
     /// The name of the container in the pod's spec.
     pub container: Box<str>,
-    /// Whether it is an init container.
+    /// Whether the container is an init container or a sidecar.
     pub init: bool,
-    /// Whether it is an *init retry*: an init container, or a sidecar, failed before the regular
-    /// containers of its pod started. This is not stored with a failure.
+    /// Whether this is an init container or sidecar that failed before the pod's regular containers
+    /// started. This field is not serialized.
     #[serde(skip)]
     pub is_init_retry: bool,
     /// The number of restarts since the pod was created (`restartCount`).
@@ -84,27 +84,28 @@ pub struct Pod {
     /// `spec.nodeName`, empty while unscheduled.
     pub node: Box<str>,
     /// `status.nominatedNodeName` while the pod is unscheduled, otherwise empty. The scheduler
-    /// tries this node first, and counts the pod against it when it places pods of equal or lower
+    /// tries this node first, and reserves the pod's resources there against pods of equal or lower
     /// priority.
     pub nominated_node: Box<str>,
     /// Names of `spec.schedulingGates`.
     pub gates: Box<[Box<str>]>,
-    /// The terms of the preferred node affinity as a JSON list, as far as they fit into 4 KiB. To
-    /// save memory, this is `None` unless the pod [is gated](Self::is_gated). Only the terms of a
-    /// gated pod can change.
+    /// The terms of the preferred node affinity as a JSON list, up to 4 KiB. They can change only
+    /// while the pod has a scheduling gate. So to save memory, this is `None` unless the pod has
+    /// [the gate of lws](Self::is_gated).
     pub node_preferences: Option<Box<str>>,
     /// `spec.schedulingGroup.podGroupName`, empty if absent.
     pub scheduling_group: Box<str>,
-    /// The name of the ComputeDomain whose channel the pod claims, or else that of its group's own
-    /// domain. Empty if there is neither.
+    /// The name of the ComputeDomain that the pod claims, or else the name in its
+    /// `compute-domain-name` annotation. Empty if there is neither.
     pub compute_domain: Box<str>,
     /// Whether `spec.readinessGates` lists `group-ready`, which keeps the pod unready until the
     /// rest of its group is ready.
     pub has_group_gate: bool,
-    /// The names of the pod's PersistentVolumeClaims. Empty until it terminates, to save memory.
+    /// The names of the pod's PersistentVolumeClaims. To save memory, they are cached only for a
+    /// terminating pod.
     pub claims: Box<[Box<str>]>,
-    /// Whether `deletionGracePeriodSeconds` is 0: the deletion no longer waits for the kubelet, so
-    /// only finalizers keep the pod.
+    /// Whether `deletionGracePeriodSeconds` is 0. The deletion then waits only for finalizers, and
+    /// no longer for the kubelet.
     pub awaits_only_finalizers: bool,
     /// Whether a container or init container requests TPUs.
     pub requests_tpus: bool,
@@ -112,24 +113,24 @@ pub struct Pod {
     pub accelerators: u32,
     /// `status.phase`, which is `Pending` until the kubelet reports one.
     pub phase: Phase,
-    /// Condition `Ready` is True.
+    /// Whether the condition `Ready` is True.
     pub ready: bool,
     /// The time at which condition `Ready` last changed its status.
     pub ready_transition: Option<jiff::Timestamp>,
-    /// Condition `ContainersReady` is True.
+    /// Whether the condition `ContainersReady` is True.
     pub containers_ready: bool,
-    /// The readiness of each container, if they differ in it.
+    /// The names of the ready and the unready containers, if the pod has both.
     pub partial_readiness: Option<Box<PartialReadiness>>,
     /// The transition time of `PodScheduled`, if it is False with the reason `Unschedulable`.
     pub unschedulable_since: Option<jiff::Timestamp>,
-    /// Condition `PodScheduled` is False for a reason other than a scheduling gate.
+    /// Whether the condition `PodScheduled` is False for a reason other than a scheduling gate.
     pub scheduling_failed: bool,
-    /// The content of that condition's message, if scheduling has failed.
+    /// The parsed message of the `PodScheduled` condition, if scheduling has failed.
     pub scheduler_report: Option<Box<SchedulerReport>>,
-    /// The ResourceClaim without which the scheduler does not try the pod.
+    /// The missing ResourceClaim that keeps the scheduler from trying the pod.
     pub awaited_claim: Option<Box<AwaitedClaim>>,
-    /// The status of the `group-ready` condition, or `None` if it was never set. The readiness gate
-    /// is *open* while this is `Some(true)`, and otherwise *closed*.
+    /// The status of the `group-ready` condition, or `None` if it was never set. A pod with that
+    /// readiness gate can be Ready only while this is `Some(true)`.
     pub group_ready: Option<bool>,
     /// The status of every condition, for the rules of a failure policy.
     pub conditions: PodConditions,
@@ -146,12 +147,12 @@ pub struct Pod {
     /// `status.reason`, or the reason for which the cluster or Kueue removes the pod. Empty if
     /// there is none.
     pub reason: Box<str>,
-    /// The start of `status.message`, in which a kubelet says why it has failed the pod. Empty in
-    /// other phases.
+    /// The start of `status.message`, in which the kubelet says why the pod failed. Empty unless
+    /// the phase is `Failed`.
     pub failure_message: Box<str>,
-    /// Whether the pod is *rejected*: its kubelet has failed it instead of running it, for example
-    /// with the reason `UnexpectedAdmissionError` or `OutOfcpu`. A kubelet that restarts can also
-    /// reject a pod that ran before.
+    /// Whether the kubelet refused to run the pod, for example with the reason
+    /// `UnexpectedAdmissionError` or `OutOfcpu`. After a restart, a kubelet can also reject a pod
+    /// that was running.
     pub is_rejected: bool,
 }
 
@@ -161,7 +162,8 @@ impl Pod {
         &self.meta.key
     }
 
-    /// Returns the effective hostname. That of a leader also names its worker StatefulSet.
+    /// Returns `spec.hostname`, or else the pod's name. A leader's worker StatefulSet is named
+    /// after this value.
     pub(crate) fn hostname_or_name(&self) -> &str {
         if self.hostname.is_empty() {
             &self.key().name
@@ -185,21 +187,21 @@ impl Pod {
         state::has_hash_identity(&self.meta)
     }
 
-    /// Returns whether the pod has the `group-replacement` scheduling gate. It blocks a new
-    /// leader, for example until the pods of the group that it replaces have exited. A leader whose
-    /// gate has been removed is *admitted*.
+    /// Returns whether the pod has the `group-replacement` scheduling gate. lws uses the gate to
+    /// delay a new leader, for example until the pods of the old group have exited. A leader is
+    /// *admitted* once the gate is removed.
     pub fn is_gated(&self) -> bool {
         self.gates
             .iter()
             .any(|gate| gate.as_ref() == REPLACEMENT_GATE)
     }
 
-    /// Returns whether the pod has a scheduling gate that another controller removes, if any does.
+    /// Returns whether the pod has a scheduling gate that lws does not manage, such as Kueue's.
     pub fn has_foreign_gate(&self) -> bool {
         self.foreign_gate().is_some()
     }
 
-    /// Returns the first such gate.
+    /// Returns the first scheduling gate that lws does not manage.
     pub fn foreign_gate(&self) -> Option<&str> {
         self.gates
             .iter()
@@ -219,21 +221,23 @@ impl Pod {
             .find(|name| !name.is_empty())
     }
 
-    /// Returns whether this leader's group is *exhausted*: it failed with none of its
-    /// `maxGroupRestarts` left, or matched a `FailGroup` rule.
+    /// Returns whether this leader's group is *exhausted*: it failed after using all its
+    /// `maxGroupRestarts`, or it matched a `FailGroup` rule.
     ///
-    /// Its pods are deleted, but a finalizer *retains* their objects. They use no resources and
-    /// block a replacement until they are *finalized*, which removes the finalizer.
+    /// lws deletes the pods of an exhausted group, but holds the pod objects with a finalizer. They
+    /// use no resources, and they block a replacement until lws removes the finalizer.
     pub fn is_exhausted(&self) -> bool {
         state::is_exhausted(&self.meta)
     }
 
-    /// Returns whether this leader's group is recreated once its restart backoff ends.
+    /// Returns whether this leader's group has failed, and will be recreated when its restart
+    /// backoff ends.
     pub fn is_recreate_pending(&self) -> bool {
         state::is_recreate_pending(&self.meta)
     }
 
-    /// Returns whether this leader's group *has failed*, and is to be recreated or kept down.
+    /// Returns whether this leader's annotations record that its group has failed. The group is
+    /// then about to be recreated, or may not restart again.
     pub fn has_failed_group(&self) -> bool {
         self.is_recreate_pending() || self.is_exhausted() || state::has_failure(&self.meta)
     }
@@ -243,8 +247,8 @@ impl Pod {
         !self.node.is_empty()
     }
 
-    /// Returns when a bound pod got its node. One that is created with a node name bypasses the
-    /// scheduler, and is bound from its creation.
+    /// Returns when the pod was bound to its node. A pod that is created with `nodeName` bypasses
+    /// the scheduler, so its creation time is returned.
     pub(crate) fn bound_at(&self) -> Option<jiff::Timestamp> {
         let scheduled = self.conditions.scheduled_at();
         scheduled.or(self.meta.creation_timestamp)
@@ -255,8 +259,9 @@ impl Pod {
         self.phase == Phase::Pending && self.scheduling_failed && !self.meta.is_terminating()
     }
 
-    /// Returns whether Kubernetes has yet to create the ResourceClaim from a template that the user
-    /// has named. That is briefly true of every such pod, and lasts if a quota rejects the claim.
+    /// Returns whether the pod waits for Kubernetes to create a ResourceClaim from one of the
+    /// user's ResourceClaimTemplates. This is briefly true of every new pod with a claim template,
+    /// and stays true if a quota rejects the claim.
     pub fn lacks_claim(&self) -> bool {
         matches!(
             self.awaited_claim.as_deref(),
@@ -264,13 +269,14 @@ impl Pod {
         ) && !self.meta.is_terminating()
     }
 
-    /// Returns whether Volcano has seen the pod, but has not looked for a node, typically because
-    /// its queue has not admitted the PodGroup. Volcano says so only in its message.
+    /// Returns whether Volcano has seen the pod but has not looked for a node, typically because
+    /// its queue has not admitted the PodGroup. Only the message of the `PodScheduled` condition
+    /// shows this.
     pub fn is_held_by_volcano(&self) -> bool {
         self.report().is_some_and(|it| it.is_not_admitted)
     }
 
-    /// Returns the scheduler's report while the pod is unschedulable.
+    /// Returns the parsed message of the `PodScheduled` condition, if the pod is unschedulable.
     pub(crate) fn report(&self) -> Option<&SchedulerReport> {
         if !self.is_unschedulable() {
             return None;
@@ -278,7 +284,8 @@ impl Pod {
         self.scheduler_report.as_deref()
     }
 
-    /// Returns whether this is a leader whose containers are ready behind a closed readiness gate.
+    /// Returns whether this is a leader whose containers are ready, but whose `group-ready`
+    /// readiness gate still waits for the workers.
     pub fn awaits_workers(&self) -> bool {
         self.has_group_gate
             && self.containers_ready
@@ -286,8 +293,9 @@ impl Pod {
             && self.is_leader()
     }
 
-    /// Returns whether the pod is *blocked*: it is meant to run, and has a [`Cause`](super::Cause)
-    /// other than a lack of nodes.
+    /// Returns whether the pod should run, but its status shows a [`Cause`](super::Cause) of
+    /// unreadiness other than a lack of nodes. Examples are a missing image and the scheduling gate
+    /// of another program.
     pub fn is_blocked(&self) -> bool {
         let has_cause = self.has_foreign_gate()
             || self.awaited_claim.is_some()
@@ -298,8 +306,9 @@ impl Pod {
         has_cause && !self.meta.is_terminating() && !self.is_terminal()
     }
 
-    /// Returns whether a container cannot be pulled or started, or a leader keeps crashing. A
-    /// worker can keep crashing only because it waits for a leader that loads.
+    /// Returns whether a container cannot be pulled or started, or a leader's container keeps
+    /// crashing. Crashes of a worker do not count, because a worker may crash just because its
+    /// leader is still loading.
     pub fn cannot_start(&self) -> bool {
         let fault = self.blocked_container.as_ref().map(|it| &it.fault);
         fault.is_some_and(|it| self.is_leader() || !matches!(it, ContainerFault::Crash(_)))
@@ -310,8 +319,8 @@ impl Pod {
         self.phase == Phase::Running && self.ready
     }
 
-    /// Returns whether the pod itself is ready. With the `group-ready` gate, the `Ready` condition
-    /// also depends on the rest of the group.
+    /// Returns whether the pod is ready, regardless of the rest of its group. For a pod with the
+    /// `group-ready` readiness gate, this reads `ContainersReady` instead of `Ready`.
     pub fn is_ready_without_group(&self) -> bool {
         if self.has_group_gate {
             self.containers_ready
@@ -320,7 +329,8 @@ impl Pod {
         }
     }
 
-    /// Returns whether the pod is `Running` and [itself ready](Self::is_ready_without_group).
+    /// Returns whether the pod is `Running` and ready, [regardless of the rest of its
+    /// group](Self::is_ready_without_group).
     pub fn is_running_and_ready_without_group(&self) -> bool {
         self.phase == Phase::Running && self.is_ready_without_group()
     }
@@ -330,10 +340,12 @@ impl Pod {
         matches!(self.phase, Phase::Failed | Phase::Succeeded)
     }
 
-    /// Returns the earliest time at which a disruption can have terminated a container of the pod.
+    /// Returns the earliest time at which an eviction or preemption may have stopped a container of
+    /// the pod.
     ///
-    /// The kubelet adds `DisruptionTarget` only after the containers have exited, which can take
-    /// the whole grace period. Other components add it before they delete the pod.
+    /// The kubelet adds `DisruptionTarget` only after the containers have exited, so for its
+    /// disruptions the grace period is subtracted. Other components add the condition before they
+    /// delete the pod.
     pub fn earliest_disruption(&self) -> Option<jiff::Timestamp> {
         let reported = self.conditions.disrupted_at()?;
         if !matches!(
@@ -345,16 +357,17 @@ impl Pod {
         reported.checked_sub(self.grace_period()).ok()
     }
 
-    /// Returns whether the pod is being deleted and no longer waits for its containers.
+    /// Returns whether the pod is terminating, and its deletion no longer waits for its containers
+    /// to stop.
     pub fn has_exited(&self) -> bool {
         self.meta.is_terminating() && (self.awaits_only_finalizers || self.is_terminal())
     }
 
-    /// Returns whether the pod is *lingering*: it [has exited](Self::has_exited) and is kept by a
-    /// finalizer of another program than this controller or the garbage collector.
+    /// Returns whether the pod [has exited](Self::has_exited), but another program's finalizer
+    /// still holds the object.
     ///
-    /// Nothing should wait for the removal of such a pod, because that program may be waiting too.
-    /// A batch scheduler, for example, keeps each pod of a job until all of them have ended.
+    /// lws must not wait for this pod to disappear, because the other program may be waiting too.
+    /// For example, a batch scheduler holds each pod of a job until all of them have ended.
     pub fn is_held_by_finalizer(&self) -> bool {
         self.has_exited() && self.foreign_finalizer().is_some()
     }
@@ -368,7 +381,8 @@ impl Pod {
             .find(|name| !known.contains(name))
     }
 
-    /// Returns whether this is an exited leader that only its foreground deletion keeps.
+    /// Returns whether this is an exited leader whose foreground deletion waits only for its
+    /// dependents.
     pub fn awaits_only_dependents(&self) -> bool {
         self.is_leader()
             && self.awaits_only_finalizers
@@ -391,14 +405,14 @@ impl Pod {
         )
     }
 
-    /// Returns when a terminating pod is *overdue*: a minute past its deletion deadline.
+    /// Returns when a terminating pod becomes *overdue*: one minute after its grace period ends.
     pub fn overdue_at(&self) -> Option<jiff::Timestamp> {
         let deadline = self.meta.deletion_timestamp?;
         deadline.checked_add(OVERDUE_AFTER).ok()
     }
 
-    /// Returns whether the kubelet has yet to report the sandbox of a pod that it starts. It may
-    /// report the sandbox only after it has pulled the images.
+    /// Returns whether the pod has a node, but the kubelet has not yet reported its sandbox as
+    /// ready. The kubelet may report that only after it has pulled the images.
     pub fn lacks_sandbox(&self) -> bool {
         self.phase == Phase::Pending
             && self.is_bound()
@@ -555,11 +569,11 @@ fn node_preferences(spec: &wire::PodSpec) -> Option<Box<str>> {
     let affinity = spec.affinity.as_ref();
     let terms = affinity.and_then(|it| it.node_affinity.as_ref()?.preferred.as_ref());
     let terms: Vec<&RawValue> = serde_json::from_str(terms.map_or("[]", |it| it.get())).ok()?;
-    let (mut kept, mut capacity) = (Vec::new(), MAX_NODE_PREFERENCES_BYTES);
+    let (mut kept, mut bytes_left) = (Vec::new(), MAX_NODE_PREFERENCES_BYTES);
     for term in terms {
-        if let Some(rest) = capacity.checked_sub(term.get().len()) {
+        if let Some(rest) = bytes_left.checked_sub(term.get().len()) {
             kept.push(term.get());
-            capacity = rest;
+            bytes_left = rest;
         }
     }
     Some(format!("[{}]", kept.join(",")).into())
@@ -586,17 +600,19 @@ fn failure_message(status: &wire::PodStatus) -> Box<str> {
     }
 }
 
-/// The reasons for a rejection are open-ended, so this rules out the other failures.
+/// Returns whether the kubelet refused to run the pod. A rejection can have any reason, so this
+/// excludes the known reasons of other failures.
 fn is_rejected(status: &wire::PodStatus) -> bool {
     if phase(status.phase.as_deref()) != Phase::Failed {
         return false;
     }
     match status.reason.as_deref() {
-        // The containers of a deleted pod exit, and it fails without a reason.
+        // A deleted pod fails without a reason when its containers exit. That is not a rejection.
         None | Some("") => false,
-        // These end a pod that its kubelet had admitted.
+        // These reasons apply only to a pod that the kubelet had admitted.
         Some("DeadlineExceeded" | "NodeLost" | "Preempting" | "Terminated") => false,
-        // A node under pressure gives this reason both for running pods and for new ones.
+        // A node under pressure uses this reason both to evict running pods and to reject new ones.
+        // A rejected pod has no container statuses.
         Some("Evicted") => status.container_statuses.iter().flatten().next().is_none(),
         Some(_) => true,
     }
@@ -617,8 +633,8 @@ fn restarts(spec: &wire::PodSpec, status: &wire::PodStatus) -> Box<[Restart]> {
     restarts
 }
 
-/// Returns whether an init container failed before the regular containers started. Only a sidecar
-/// can fail later.
+/// Returns whether an init container failed before the regular containers started. That is always
+/// true unless it is a sidecar.
 fn precedes_containers(spec: &wire::PodSpec, status: &wire::PodStatus, restart: &Restart) -> bool {
     if !is_sidecar(spec, &restart.container) || phase(status.phase.as_deref()) == Phase::Pending {
         return true;

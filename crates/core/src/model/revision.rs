@@ -15,12 +15,12 @@ use super::state::compute_domain;
 pub struct Revision {
     /// Metadata, with only the labels and annotations that the controllers read.
     pub meta: Meta,
-    /// `revision`: higher is newer.
+    /// The `revision` field. A higher number is newer.
     pub number: i64,
     /// `data`: a patch of the LeaderWorkerSet spec. It is not validated.
     pub data: Packed,
-    /// Whether `data` has `spec.leaderWorkerTemplate`. Every group reconcile asks, so this is
-    /// decoded once.
+    /// Whether `data` has `spec.leaderWorkerTemplate`. This is decoded once, because every
+    /// reconcile of a group needs it.
     pub has_template: bool,
 }
 
@@ -56,14 +56,15 @@ impl From<apps::ControllerRevision> for Revision {
     }
 }
 
-/// Returns whether a `revision` is *given up*: the user has returned to a `target` that is older.
-/// Both are given by their creation times.
+/// Returns whether a revision was *rolled back*: the user has returned to an older template.
+/// `revision` is its creation time, and `target` is the creation time of the revision that is now
+/// in the spec.
 pub fn was_rolled_back(revision: Option<Timestamp>, target: Option<Timestamp>) -> bool {
     target.is_some() && revision > target
 }
 
-/// Returns whether an update is a *rollback*: it has `old` revisions, and all are
-/// [given up](was_rolled_back).
+/// Returns whether a rollout is a *rollback*: it has old revisions to replace, and all were created
+/// after its target (desired) revision. The arguments are creation times.
 pub fn is_rollback(
     old: impl Iterator<Item = Option<Timestamp>>,
     target: Option<Timestamp>,
@@ -72,12 +73,12 @@ pub fn is_rollback(
         .is_some_and(|oldest| was_rolled_back(oldest, target))
 }
 
-/// Returns whether a template may be the *fix* of a [failing](super::Lws::is_failing) revision: it
-/// was `applied` after that began to fail. An earlier template may be as broken, and the old
-/// revision may recover, for example when its registry returns.
+/// Returns whether a template was applied after an old revision [began to
+/// fail](super::Lws::is_failing), and so may fix the failure. An earlier template may have the same
+/// problem. The old revision may also recover, for example when its image registry is back.
 ///
-/// The two times say nothing about whether the template works. They only decide which revision has
-/// priority for nodes, and never justify the deletion of a ready old group.
+/// The times do not show that the template works. So callers use the result only to decide which
+/// revision gets nodes first, and never to delete a ready old group.
 pub fn was_applied_after_failure(
     applied: Option<Timestamp>,
     failing_since: Option<Timestamp>,

@@ -11,7 +11,7 @@ use super::{CompactMap, Creator, Meta};
 pub struct Service {
     /// Metadata, with only the labels and annotations that the controllers read.
     pub meta: Meta,
-    /// `spec.clusterIP` is `None`.
+    /// Whether `spec.clusterIP` is `None`.
     pub is_headless: bool,
     /// The labels of the pods that get DNS names (`spec.selector`), empty if absent.
     pub selector: CompactMap,
@@ -22,7 +22,8 @@ pub struct Service {
 }
 
 impl Service {
-    /// Returns whether this is an ownerless Service that the controllers created with `selector`.
+    /// Returns whether lws created this Service with `selector`, and the Service has since lost its
+    /// owner reference.
     pub fn is_orphan_with(&self, selector: &BTreeMap<String, String>) -> bool {
         let is_ours = match self.meta.creator {
             Creator::Controller => true,

@@ -1,16 +1,19 @@
-//! When a revision of a DisaggregatedSet serves.
+//! Decides whether a revision of a DisaggregatedSet can serve requests.
 //!
-//! A request needs every role of one slice and revision. The target *requires* the roles that have
-//! desired replicas, and an old revision those that it had at its full size.
+//! A request needs all roles, such as prefill and decode, of one slice and revision. The target
+//! (new) revision *requires* each role whose desired replicas are above 0. An old revision requires
+//! each role that had replicas before the rollout.
 
-/// Returns the least that a required role has, such as its number of serving groups, or `None` if
-/// no role is required. Each item says whether a role is required, and what it has.
+/// Returns the minimum of a value over the roles that a revision needs to serve, or `None` if it
+/// needs no role. Each item has whether the role is needed, and a value such as its number of
+/// serving groups.
 pub fn scarcest_role<T: Ord>(roles: impl IntoIterator<Item = (bool, T)>) -> Option<T> {
     let required = roles.into_iter().filter(|(is_required, _)| *is_required);
     required.map(|(_, groups)| groups).min()
 }
 
-/// Returns whether a revision *serves*: each role that it requires has a serving group.
+/// Returns whether a revision can serve requests: each role that it needs has a serving group. Each
+/// item has whether the role is needed, and whether it has a serving group.
 pub fn revision_serves(roles: impl IntoIterator<Item = (bool, bool)>) -> bool {
     scarcest_role(roles).unwrap_or(true)
 }

@@ -1,18 +1,21 @@
 //! The state that the controllers store in Kubernetes objects and read back.
 //!
-//! A manager can stop at any time, so whatever a later reconcile must know is stored in an
-//! annotation or a status field. Each value has a function that reads it and, next to it, one named
-//! `encode` or `encode_*` that returns the [`Annotation`] to write. A value that is valid for only
-//! one pod has a [`UidBinding`]. A reader named `raw_*` returns the stored text, for a caller that
-//! copies it or must notice every change to it.
+//! The controller can stop at any time, so whatever a later reconcile must know is stored in an
+//! annotation or a status field. Each value has a function that reads it. Next to that, a function
+//! named `encode` or `encode_*` returns the [`Annotation`] to write. A reader named `raw_*` returns
+//! the unparsed text. A value that is valid for only one pod is stored with a [`UidBinding`].
 //!
-//! The formats are part of the API: running groups keep their annotations across an upgrade, and
-//! across a migration from the upstream controller. Users can edit them too, so no reader assumes
-//! that a value is valid.
+//! The formats are part of the API, because running groups keep their annotations across an upgrade
+//! or a migration from the upstream controller. Users can edit the annotations too, so no reader
+//! assumes that a value is valid.
 //!
-//! In the table, *group*, *LWS* and *DS* are the group, LeaderWorkerSet and DisaggregatedSet
-//! controllers, and a *child* is a LeaderWorkerSet of a DisaggregatedSet. Annotations are named
-//! without their prefix. Where the type is a path, it needs a higher layer and is defined there.
+//! In the table:
+//! - *group*, *LWS*, *DS* and *capacity* are the group, LeaderWorkerSet, DisaggregatedSet and
+//!   capacity controllers.
+//! - A *child* is a LeaderWorkerSet of a DisaggregatedSet.
+//! - The *leader workload* is the StatefulSet or Deployment of the leader pods.
+//! - Annotations are named without their prefix.
+//! - A reader with a module path is defined in a higher layer.
 //!
 //! | Object | Annotation or field | Type or reader | Writer | Read by | If missing or invalid |
 //! |---|---|---|---|---|---|
@@ -30,7 +33,7 @@
 //! | Worker | `leader-address` | [`leader_address`] | group | LWS, webhook | The webhook derives the address, or denies a Hash worker |
 //! | Worker | `leader-requests-tpus` | [`leader_requests_tpus`] | group | webhook | The leader is not a TPU host |
 //! | Leader | `subdomainPolicy` | [`has_own_service`] | LWS | LWS, webhook | The group uses the shared Service |
-//! | Leader | `pod-termination-policy` | [`has_parallel_termination`] | LWS | group, LWS | Only the spec decides |
+//! | Leader | `pod-termination-policy` | [`has_parallel_termination`] | LWS | group, LWS | The set's spec decides |
 //! | Leader | `worker-uids`, `worker-uids-leader` | [`WorkerRecord`] | group | group | The current workers are recorded |
 //! | Leader | `group-was-ready` | [`was_ready`] | group | group, webhook | The startup deadline applies, a failure counts as a failed start, and an unready group is evicted at once |
 //! | Leader | `group-unready` | [`UnreadyRecord`] | group | group, LWS | With ignored containers, the unready deadline starts again |
@@ -43,7 +46,7 @@
 //! | Leader | `original-deletion-cost` | `disaggregatedset::sub_roles::saved_cost` | DS | DS | There is no cost to restore |
 //! | Leader workload | `replicas` | [`applied_replicas`] | LWS | LWS | The previous count is unknown |
 //! | Leader workload | `rollout-baseline-replicas` | [`rollout_baseline`] | LWS | LWS | No rollout has recorded one |
-//! | Leader workload | `surge-eviction-replicas` | [`surge_eviction_replicas`] | LWS | LWS, DS, webhook | The set has no spare group |
+//! | Leader workload | `surge-eviction-replicas` | [`surge_eviction_replicas`] | LWS | LWS, DS, webhook | The set has no surge group for an eviction |
 //! | Leader workload | `rollout-stalled` | [`is_rollout_stalled`] | LWS | LWS | Only an unavailable new group stops a rollout after its deadline |
 //! | Leader Deployment | `rollout-unready-limit` | [`unready_limit`] | LWS | LWS | The ReplicaSets keep their sizes |
 //! | Leader workload | `template-restored` | [`restored_generation`] | LWS | LWS, webhook | The template was never restored |
@@ -58,10 +61,10 @@
 //! | LeaderWorkerSet | `group-restart-charged-leaders` | [`RestartCounts`] | group, LWS | group | One restart may be counted twice |
 //! | LeaderWorkerSet | `paused` | [`is_lws_paused`] | user, plugin | LWS, plugin | The rollout is not paused |
 //! | LeaderWorkerSet | `status.unreplacedGroups` | `leaderworkerset::hash::replacement` | LWS | LWS | Each terminating group blocks a leader |
-//! | LeaderWorkerSet | `status.everAvailableRevisions` | `Lws::was_ever_available` | LWS | LWS, group | Failures steer only their own revision until a group is available |
-//! | LeaderWorkerSet | `status.failingRevisions` | `Lws::is_failing` | LWS | all, webhook | A revision is failing once its groups show that again |
+//! | LeaderWorkerSet | `status.everAvailableRevisions` | `Lws::was_ever_available` | LWS | LWS, group | Until a group is available, node failures affect only the revision that had them |
+//! | LeaderWorkerSet | `status.failingRevisions` | `Lws::is_failing` | LWS | all, webhook | No revision is failing until its groups fail again |
 //! | LeaderWorkerSet | `status.recentFailures` | `state::recent_failures` | LWS | LWS, group, plugin | The list starts empty |
-//! | LeaderWorkerSet | `status.reclaims` | [`reclaims`] | capacity | capacity, LWS, group, plugin | No group yields, and no replacement waits for a round |
+//! | LeaderWorkerSet | `status.reclaims` | [`reclaims`] | capacity | capacity, LWS, group, plugin | No group is deleted to reclaim its capacity, and no replacement stays gated for that |
 //! | Child, ControllerRevision | `content-hash` | [`content_hash`] | DS | DS | A child's revision label is its hash |
 //! | Child | `initial-replicas` | [`initial_replicas`] | DS | DS, LWS | DS uses `spec.replicas`; a scale-down deletes no claim |
 //! | Child | `original-created` | [`original_created`] | DS | DS | The child's own creation time counts |
@@ -130,7 +133,8 @@ use super::identity::sha256_hex;
 use super::{Meta, Uid};
 
 /// The annotations in which the controllers store state on a LeaderWorkerSet or DisaggregatedSet.
-/// Users replace these objects as a whole, so admission puts back any that an update omits.
+/// Users often replace these objects as a whole, so the webhook restores any annotation that an
+/// update omits.
 pub const ON_SETS: &[&str] = &[
     annotation::GROUP_IDENTITY,
     annotation::GROUP_RESTART_CHARGED_LEADERS,
@@ -151,16 +155,17 @@ pub const ON_SETS: &[&str] = &[
 /// The key of an annotation and its encoded value.
 pub type Annotation = (&'static str, String);
 
-/// Returns whether `object` has exactly this entry, so that writing it would change nothing.
+/// Returns whether `object` already has this annotation with this value, so that no write is
+/// needed.
 pub fn is_stored(object: &Meta, (key, value): &Annotation) -> bool {
     object.annotations.get(key) == Some(value.as_str())
 }
 
-/// The binding of a stored value to the one pod that it describes.
+/// Ties a stored value to the one pod that it describes, by the pod's UID.
 ///
 /// A replacement pod has the name of its predecessor, and a pod that is restored from a backup has
-/// its annotations too. Only the UID differs. A value about the life of one pod is therefore stored
-/// together with that pod's UID, and counts as missing for any other pod.
+/// its annotations too. Only the UID differs. So a value about one pod is stored with that pod's
+/// UID, and counts as missing for any other pod.
 ///
 /// | Value | Place of the UID |
 /// |---|---|
@@ -171,7 +176,7 @@ pub fn is_stored(object: &Meta, (key, value): &Annotation) -> bool {
 /// | An entry of `status.reclaims.groups` | The field `leaderUID` |
 /// | An entry of `group-restart-counts` | The same key in `group-restart-charged-leaders`, as a digest |
 ///
-/// In the last case the count outlives the pod. Only the fact that it includes this pod is bound.
+/// A restart count outlives the pod. Its UID only shows which leader was counted last.
 #[derive(Clone, Copy, Debug)]
 pub struct UidBinding<'a>(&'a Uid);
 
@@ -181,7 +186,7 @@ impl<'a> UidBinding<'a> {
         Self(pod)
     }
 
-    /// Returns the text to store with the value.
+    /// Returns the pod's UID, to be stored next to the value that describes the pod.
     pub fn encode(self) -> String {
         self.0.as_str().to_owned()
     }
@@ -191,7 +196,8 @@ impl<'a> UidBinding<'a> {
         stored == self.0.as_str()
     }
 
-    /// Returns a shorter form, 16 hex digits, for an annotation that has one binding per group.
+    /// Returns a digest of the UID in 16 hex digits. It keeps an annotation short that has one UID
+    /// per group.
     pub fn encode_digest(self) -> String {
         sha256_hex(self.0.as_str()).chars().take(16).collect()
     }

@@ -1,7 +1,8 @@
-//! Finds and reports the parts of a stored spec that this version does not understand.
+//! Finds and reports the parts of a stored spec that this version of lws does not understand.
 //!
-//! Decoding drops unknown fields and enum values, so their defaults apply. Where acting on a
-//! default could replace or remove running groups, the controllers check [`Unsupported`] first.
+//! Decoding drops unknown fields and enum values, so their defaults apply. Acting on a default
+//! could replace or remove running groups, so the controllers check [`Unsupported`] before they do
+//! either.
 
 use serde::Serialize;
 use serde_json::Value;
@@ -32,8 +33,8 @@ pub struct Unsupported {
 }
 
 impl Unsupported {
-    /// Describes a spec in which a known field could not be decoded. Such a spec must not be
-    /// reconciled: the default that replaces the field could scale the workload down.
+    /// Creates the value for a spec in which a known field could not be decoded. That spec must not
+    /// be reconciled, because the field's default could scale the set down.
     pub(crate) fn undecodable(error: &str) -> Self {
         Self {
             unknown: Vec::new(),
@@ -41,12 +42,13 @@ impl Unsupported {
         }
     }
 
-    /// Returns whether a known field is missing from the decoded spec.
+    /// Returns whether a known field of the spec could not be decoded.
     pub fn is_undecodable(&self) -> bool {
         self.error.is_some()
     }
 
-    /// Compares a stored spec with its decoded form.
+    /// Finds the fields and enum values of a `stored` spec that are missing from its `decoded`
+    /// form.
     pub fn find(stored: &Value, decoded: &impl Serialize) -> Self {
         let mut found = Self::default();
         found.compare("spec", stored, serde_json::to_value(decoded).ok().as_ref());
@@ -77,8 +79,8 @@ impl Unsupported {
         ROLLOUT_FIELDS.iter().any(|field| self.has(field))
     }
 
-    /// Returns whether failed groups must be kept, because the restart policy or a part of a
-    /// failure rule is unknown.
+    /// Returns whether failed groups must not be recreated, because `restartPolicy` or a part of a
+    /// `failurePolicy` rule is unknown.
     pub fn blocks_recreation(&self) -> bool {
         // The default action could delete groups that an unknown rule is meant to keep.
         let mut paths = self.unknown.iter().map(|(path, _)| path);
@@ -94,7 +96,7 @@ impl Unsupported {
         self.unknown.iter().any(|(path, _)| path.ends_with(suffix))
     }
 
-    /// Describes what is unknown, and the consequence.
+    /// Returns the message that lists the unknown fields, and says what is paused because of them.
     pub(crate) fn message(&self) -> String {
         if let Some(error) = &self.error {
             return format!("Reconciliation is paused because the spec cannot be decoded: {error}");

@@ -1,4 +1,4 @@
-//! Value types that belong to no kind of object.
+//! Value types that are not specific to one kind of object.
 
 pub(crate) mod clock;
 pub(super) mod compact;

@@ -14,7 +14,8 @@ use crate::model::identity::parse_ordinal;
 pub struct VolumeClaim {
     /// Metadata, with only the labels and annotations that the controllers read.
     pub meta: Meta,
-    /// Owners other than the controller. A merge patch has to repeat them.
+    /// The owner references other than the controller. A merge patch replaces the whole list, so it
+    /// must repeat them.
     pub other_owners: Packed<Vec<OwnerReference>>,
 }
 
@@ -29,8 +30,8 @@ impl VolumeClaim {
         }
     }
 
-    /// Returns the claim template's name and the group index, if the name and labels are those
-    /// that a leader or worker StatefulSet gives to its claims.
+    /// Returns the name of the claim's template and the index of its group. Returns `None` unless
+    /// the claim is named and labeled like those of a leader or worker StatefulSet.
     pub fn origin(&self) -> Option<(&str, u32)> {
         let (stateful_set, ordinal) = parse_ordinal(&self.meta.key.name)?;
         let (prefix, group) = if self.meta.label(label::WORKER_INDEX) == "0" {

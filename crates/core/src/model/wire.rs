@@ -165,7 +165,7 @@ pub struct ReplicaSetSpec {
     pub(super) replicas: Option<i32>,
 }
 
-/// An unparsed pod template. Only those of leader pods are cached.
+/// An unparsed pod template. Only the templates of leader pods are cached.
 #[derive(Clone, Debug, Deserialize)]
 pub struct RawTemplate(Box<RawValue>);
 

@@ -8,7 +8,8 @@ use std::time::Duration;
 use lws_api::json_size::JsonSize;
 use serde_json::Value;
 
-/// The number of objects or groups after which a reconcile defers further changes of one type.
+/// The maximum number of objects or groups to which one reconcile makes the same kind of change.
+/// The rest wait for the next reconcile.
 pub(crate) const BATCH_SIZE: usize = 100;
 
 /// The delay before the next batch, unless a watch event triggers it earlier.

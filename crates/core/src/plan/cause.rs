@@ -19,14 +19,14 @@ use crate::model::state::recent_failures::{
 pub struct PodFailureCause {
     /// The name of the failed pod, in the namespace of its group.
     pub pod: Arc<str>,
-    /// The node it was bound to, empty if none.
+    /// The node that the pod was bound to, or empty.
     pub node: Box<str>,
     /// The type of failure.
     #[serde(rename = "event")]
     pub kind: PodFailureKind,
     /// The container that restarted, if any.
     pub container: Option<Restart>,
-    /// The kubelet's explanation, if it has failed the pod.
+    /// The kubelet's explanation, if the pod's phase is `Failed`.
     #[serde(default, skip_serializing_if = "str::is_empty")]
     pub message: Box<str>,
 }
@@ -36,9 +36,9 @@ pub struct PodFailureCause {
 pub enum PodFailureKind {
     /// A container restarted.
     Restarted,
-    /// The pod did not become ready within the startup deadline.
+    /// The pod did not become ready within `startupDeadlineSeconds`.
     StartupDeadline,
-    /// The pod stayed unready beyond the unready deadline.
+    /// The pod stayed unready for longer than `unreadyDeadlineSeconds`.
     UnreadyDeadline,
     /// The pod was disrupted, with the reason from its status, such as `Evicted`.
     Disrupted(Box<str>),
@@ -48,7 +48,8 @@ pub enum PodFailureKind {
     Terminated,
     /// The restart backoff of an earlier failure has expired.
     BackoffEnded,
-    /// The pod is a leader, and one of its workers was deleted while no manager was watching.
+    /// The pod is a leader, and one of its workers was deleted while the controller was not
+    /// running.
     WorkerLost,
 }
 

@@ -1,15 +1,17 @@
 //! Classifies the error messages of the API server.
 //!
-//! A `Status` has a code and a reason, but they are too coarse. A missing permission, an exceeded
-//! quota and a violation of Pod Security are all `403 Forbidden`, and a ValidatingAdmissionPolicy
-//! denies with `422 Invalid`, as validation does. A `FailedCreate` event has only the message. This
-//! module is the only place that knows the wording. Callers classify a message when it arrives,
-//! and decide on the result.
+//! The code and reason of a `Status` are too coarse. A missing permission, an exceeded quota and a
+//! violation of Pod Security are all `403 Forbidden`. A ValidatingAdmissionPolicy denies with
+//! `422 Invalid`, just as validation does. A `FailedCreate` event has only the message.
+//!
+//! No other module depends on the wording. Callers classify a message when it arrives, and then use
+//! only the result.
 
 use crate::model::Quantity;
 
-/// The message with which the pod webhook denies a leader whose quota other groups need. It reads
-/// as [`ApiDenial::OtherQuotaExceeded`], so the creation is retried like any that a quota rejects.
+/// The message with which the pod webhook denies a new leader while other groups need the remaining
+/// quota. It is classified as [`ApiDenial::OtherQuotaExceeded`], so the creation is retried as
+/// after any quota denial.
 pub(crate) const LEADER_DENIAL: &str =
     "other groups have exceeded quota, so this leader waits until they have their pods";
 
@@ -18,12 +20,13 @@ pub(crate) const LEADER_DENIAL: &str =
 pub enum ApiDenial {
     /// Server-side apply cannot interpret the object, for example because of duplicate list keys.
     MalformedApply,
-    /// The client may not create the object, as when the manager was upgraded without its
+    /// RBAC does not allow creating the object, for example because lws was upgraded without its
     /// ClusterRole.
     MissingPermission,
     /// The object would exceed a ResourceQuota.
     QuotaExceeded,
-    /// The object alone is above the hard limit of a ResourceQuota, so no deletion makes it fit.
+    /// The object alone exceeds the hard limit of a ResourceQuota, so deleting other objects cannot
+    /// help.
     AboveHardLimit,
     /// The usage of a ResourceQuota has not been calculated yet.
     QuotaUnknown,
@@ -31,10 +34,10 @@ pub enum ApiDenial {
     DryRunUnsupported,
     /// The object failed validation, so no retry of the same object can succeed.
     Invalid,
-    /// An exceeded quota is reported in other words than those of ResourceQuota admission, for
-    /// example by a webhook.
+    /// A quota is exceeded, but the message comes from another source than ResourceQuota admission,
+    /// such as a webhook.
     OtherQuotaExceeded,
-    /// The object refers to a missing one, such as a ServiceAccount or a PriorityClass.
+    /// The object refers to a missing object, such as a ServiceAccount or a PriorityClass.
     MissingDependency,
     /// Any other reason, typically an admission policy.
     Other,
@@ -79,10 +82,11 @@ impl ApiDenial {
     /// Returns whether this denial of a dry run indicates an error in the pod template.
     pub fn is_template_error(self) -> bool {
         match self {
-            // The API server did not finish checking the object.
+            // The API server did not finish checking the object, so these denials say nothing about
+            // the template.
             Self::MissingPermission | Self::DryRunUnsupported => false,
-            // A ResourceQuota is checked after all other admission, and the pods of the old
-            // revision still use it.
+            // Quotas are checked last, so the template has passed all other admission. The old
+            // revision's pods will free their quota during the rollout.
             Self::QuotaExceeded | Self::QuotaUnknown => false,
             Self::MalformedApply
             | Self::AboveHardLimit
@@ -94,15 +98,16 @@ impl ApiDenial {
     }
 }
 
-/// Words a denial as the ResourceQuota `name` would. `amounts` are the requested and the used
-/// quantity of `resource`, and its hard limit.
+/// Formats a message like the one with which the ResourceQuota `name` denies a request. `amounts`
+/// are the requested quantity of `resource`, the used quantity and the hard limit.
 pub(super) fn quota_denial(name: &str, resource: &str, amounts: [&Quantity; 3]) -> String {
     let [requested, used, limited] = amounts.map(|amount| format!("{resource}={amount}"));
     format!("exceeded quota: {name}, requested: {requested}, used: {used}, limited: {limited}")
 }
 
 /// Returns why a workload could not create a pod, from the message of its `FailedCreate` event. The
-/// result is the same for each attempt, so it lacks the pod's name, which a ReplicaSet generates.
+/// generated pod name and the quota usage are removed, so that the result is the same for each
+/// retry.
 pub fn lasting_reason(message: &str) -> String {
     let starts = [
         " is forbidden: ",
@@ -114,8 +119,8 @@ pub fn lasting_reason(message: &str) -> String {
     without_usage(found.map_or(message, |(_, reason)| reason))
 }
 
-/// Reduces the amounts in the denial of a ResourceQuota to its limit, because the usage changes
-/// with every pod of the namespace.
+/// Removes the requested and used amounts from the denial of a ResourceQuota, and keeps the limit.
+/// The usage changes with every pod in the namespace.
 pub(crate) fn without_usage(message: &str) -> String {
     let Some((quota, amounts)) = message.split_once(", requested: ") else {
         return message.to_owned();
@@ -126,7 +131,8 @@ pub(crate) fn without_usage(message: &str) -> String {
     }
 }
 
-/// Reads `requested: a=1,b=2, used: a=0,b=0, limited: a=4,b=1` from the denial of a ResourceQuota.
+/// Returns whether the request alone exceeds a limit in the denial of a ResourceQuota. The message
+/// has the form `requested: a=1,b=2, used: a=0,b=0, limited: a=4,b=1`.
 fn is_above_hard_limit(message: &str) -> bool {
     let amounts = |field: &str| {
         let (_, rest) = message.split_once(field).unwrap_or_default();
@@ -141,8 +147,8 @@ fn is_above_hard_limit(message: &str) -> bool {
     })
 }
 
-/// The part of an admission webhook in a failed request. It is independent of the [`ApiDenial`],
-/// because a webhook can deny a request for any of those reasons.
+/// How an admission webhook made a request fail. This is separate from [`ApiDenial`], because a
+/// webhook can deny a request for any of those reasons.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WebhookFailure {
     /// The API server got no answer from the webhook.
@@ -154,7 +160,7 @@ pub enum WebhookFailure {
 /// The reason for which the API server could not call a webhook.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WebhookCallError {
-    /// It does not trust the serving certificate.
+    /// The API server does not trust the webhook's serving certificate.
     Certificate,
     /// The Service has no endpoints, or they refuse the connection.
     NoServer,

@@ -1,25 +1,28 @@
-//! Finds the fields of a pod template that the API server drops without an error, because its
-//! version does not know or enable them.
+//! Finds the fields of a pod template that the API server silently drops, because its version does
+//! not know or enable them.
 //!
-//! Once an upgrade of Kubernetes enables such a field, the next write of the template stores it,
-//! and that replaces every group although the user has changed nothing.
+//! If an upgrade of Kubernetes enables one of those fields, the next write of the template stores
+//! it. That replaces every group, although the user has changed nothing.
 
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-/// The fields that the answer to the dry run of a StatefulSet or Deployment should have.
+/// The pod template fields that the response to a dry run of a StatefulSet or Deployment should
+/// contain.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ExpectedTemplate(Value);
 
 impl ExpectedTemplate {
-    /// Takes a pod template without the empty and zero values that the API server always omits.
+    /// Wraps a pod template. The caller must have removed the empty and zero values that the API
+    /// server always omits.
     pub(crate) fn new(normalized: Value) -> Self {
         Self(normalized)
     }
 
-    /// Returns the paths of the fields that the template of `answer` lacks. Values are not
-    /// compared, because the API server reformats quantities and webhooks change images.
+    /// Returns the paths of the fields that are missing from the pod template in `answer`, the
+    /// response to the dry run. Values are not compared, because the API server reformats
+    /// quantities and webhooks change images.
     pub fn dropped_from(&self, answer: &Value) -> Vec<String> {
         let mut dropped = Vec::new();
         if let Some(template) = answer.pointer("/spec/template") {
@@ -29,8 +32,8 @@ impl ExpectedTemplate {
     }
 }
 
-/// Returns `workload` with a generated name. The dry run of a taken name has no object as its
-/// answer.
+/// Returns a copy of `workload` that uses `generateName`. A dry run with an existing name fails
+/// with `AlreadyExists`, and so returns no object to compare.
 pub fn with_free_name(workload: &Value) -> Value {
     let mut workload = workload.clone();
     let metadata = json!({"name": null, "generateName": "dry-run-"});
@@ -40,8 +43,8 @@ pub fn with_free_name(workload: &Value) -> Value {
 
 fn find(path: &str, sent: &Value, answer: &Value, dropped: &mut Vec<String>) {
     match (sent, answer) {
-        // Kubernetes also removes the object around a dropped field, as with
-        // `lifecycle.stopSignal`.
+        // Descend even if the response lacks this object. Kubernetes also removes the object around
+        // a dropped field, as with `lifecycle.stopSignal`.
         (Value::Object(fields), _) if !fields.is_empty() => {
             for (name, field) in fields {
                 let found = answer.get(name).unwrap_or(&Value::Null);
@@ -54,8 +57,9 @@ fn find(path: &str, sent: &Value, answer: &Value, dropped: &mut Vec<String>) {
     }
 }
 
-/// Pairs items by name, because a webhook can add a container, and Kubernetes drops a whole volume
-/// of a disabled kind. Items without a name are paired by position, if the lists are equally long.
+/// Finds the dropped fields in a list. Items are paired by name, because a webhook can add a
+/// container and Kubernetes can drop a whole volume. Items without a name are paired by position,
+/// if the lists have the same length.
 fn find_in_list(path: &str, sent: &[Value], answer: &[Value], dropped: &mut Vec<String>) {
     let mut by_name: BTreeMap<_, Vec<&Value>> = BTreeMap::new();
     for item in answer.iter().rev() {

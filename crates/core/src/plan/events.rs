@@ -35,15 +35,16 @@ pub enum Action {
     Update,
     /// Deleting an object.
     Delete,
-    /// Exceeding `maxSurge` so that a DisaggregatedSet rollout can start.
+    /// Creating a group beyond `maxSurge`, because a DisaggregatedSet rollout could not start
+    /// otherwise.
     Bootstrap,
-    /// Reducing availability to free capacity for a rollout.
+    /// Deleting groups to free nodes or quota for a rollout, which can reduce availability.
     ReleaseCapacity,
     /// Waiting for a condition.
     Wait,
     /// Reconstructing a lost value.
     Recover,
-    /// Finding an object of another owner under a required name.
+    /// Finding that an object of another owner has a name that lws needs.
     Conflict,
     /// Ignoring an object or a field.
     Ignore,
@@ -61,7 +62,7 @@ impl Action {
 pub struct Reference {
     /// The kind and name, under which `kubectl describe` finds the event.
     pub target: Target,
-    /// UID, empty if not known yet.
+    /// The UID, or empty if it is not known yet.
     pub uid: Uid,
 }
 
@@ -78,7 +79,7 @@ impl From<&Pod> for Reference {
 }
 
 impl Reference {
-    /// Refers to the object of `kind` that has the metadata `meta`.
+    /// Creates a reference to the object of `kind` that has the metadata `meta`.
     pub fn of(kind: Kind, meta: &Meta) -> Self {
         Self {
             target: Target::of(kind, meta),
@@ -109,7 +110,7 @@ impl Reference {
 pub struct Event {
     /// The object that the event is about.
     pub regarding: Reference,
-    /// A second object that explains it.
+    /// A second object that is involved in the event.
     pub related: Option<Reference>,
     /// Whether the event reports a problem.
     pub type_: EventType,
@@ -152,8 +153,9 @@ impl Event {
         }
     }
 
-    /// Creates a `Warning` event about `lws`, and one about its DisaggregatedSet if it has one,
-    /// because the children of a DisaggregatedSet come and go.
+    /// Creates a `Warning` event about `lws`, and the same event about its DisaggregatedSet if it
+    /// has one. Each rollout replaces a DisaggregatedSet's LeaderWorkerSets, so their events are
+    /// easy to miss.
     pub fn warnings_with_parent(lws: &Lws, reason: &'static str, note: &str) -> Vec<Self> {
         let sets = [Some(Reference::from(lws)), Reference::parent_of(lws)];
         let warn = |set| Self::warning(set, reason, Action::Update, note);

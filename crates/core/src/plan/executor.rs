@@ -40,15 +40,15 @@ pub enum Request {
     },
     /// A LIST of ResourceQuotas.
     ListQuotas {
-        /// An object in the namespace.
+        /// Any object in the namespace whose quotas are listed.
         target: Target,
     },
     /// One page of a LIST of the pods that can refer to a ComputeDomain.
     ListDomainPods {
         /// The ComputeDomain.
         target: Target,
-        /// Selects the pods that are labeled with its name, or else those that are labeled with no
-        /// domain and have not ended.
+        /// If true, lists the pods that are labeled with the ComputeDomain's name. If false, lists
+        /// the pods that have no ComputeDomain label and have not ended.
         is_labeled: bool,
         /// The `continue` token of the previous page, or empty.
         page: String,
@@ -58,14 +58,14 @@ pub enum Request {
         /// The object to read from the API server, bypassing the cache.
         target: Target,
     },
-    /// PATCH, `application/apply-patch+yaml`, forced.
+    /// A forced server-side apply (`application/apply-patch+yaml`).
     Apply {
         /// The existing object to apply the configuration to.
         target: Target,
-        /// Body with `metadata.uid`.
+        /// The configuration to apply, with `metadata.uid` as a precondition.
         body: Value,
     },
-    /// PATCH, `application/merge-patch+json`.
+    /// A JSON merge patch (`application/merge-patch+json`).
     Patch {
         /// The object to merge the patch into.
         target: Target,
@@ -74,8 +74,7 @@ pub enum Request {
         /// The patch, with `metadata.uid` and optionally `metadata.resourceVersion`.
         body: Value,
     },
-    /// PATCH of the status, `application/strategic-merge-patch+json`, which merges conditions by
-    /// type.
+    /// A strategic merge patch of the status, which merges conditions by type.
     MergeStatus {
         /// The pod whose condition is set.
         target: Target,
@@ -121,7 +120,7 @@ impl Request {
         }
     }
 
-    /// Returns whether the metadata of the response is sufficient.
+    /// Returns whether the executor needs only the metadata of the response.
     pub fn reads_metadata_only(&self) -> bool {
         match self {
             Self::Create {
@@ -130,7 +129,8 @@ impl Request {
             } => !upgrade_managed_fields,
             Self::Patch { .. } | Self::MergeStatus { .. } => true,
             Self::DryRun { target, .. } => target.kind == Kind::Pod,
-            // The response to a DELETE can be a `Status`.
+            // The response to a DELETE can be a `Status` instead of the object, so it is read in
+            // full.
             Self::Read { .. } | Self::Apply { .. } | Self::Delete { .. } | Self::Evict { .. } => {
                 false
             }
@@ -150,33 +150,37 @@ impl Request {
     }
 }
 
+/// Which request of the current step the executor is handling.
 #[derive(Clone, Debug, PartialEq)]
-enum State {
+enum Stage {
     /// The current step has not started.
     Ready,
-    /// The main request of the step is next or in flight.
+    /// The step's main request is about to be sent, or awaits its response.
     Sent,
-    /// The page of a LIST with this `continue` token is next or in flight.
+    /// The next page of a LIST is being read. The value is its `continue` token.
     Paging(String),
-    /// A create found the name taken, and the existing object is read.
+    /// A create failed with `AlreadyExists`, so the existing object is being read.
     ReadingExisting,
-    /// A dry run found the name taken, and is repeated with a free one to get an answer.
+    /// A dry run failed with `AlreadyExists`, so it is repeated with a generated name to see which
+    /// fields the API server keeps.
     RepeatingDryRun,
-    /// The `managedFields` are read so that they can be upgraded before an apply.
+    /// The object is being read before an apply, to convert the `managedFields` entry of its
+    /// creation to `Apply`.
     ReadingManagedFields,
-    /// This patch upgrades the `managedFields` before an apply.
+    /// Before an apply, this patch converts the `managedFields` entry of the object's creation to
+    /// `Apply`.
     UpgradingBeforeApply(Value),
-    /// This patch upgrades the `managedFields` after a create.
+    /// After a create, this patch converts the new `managedFields` entry to `Apply`.
     UpgradingAfterCreate(Value),
 }
 
-/// A list of steps in execution.
+/// Executes the steps of a plan, one request at a time.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Executor {
     steps: Vec<Arc<Step>>,
     position: usize,
-    state: State,
-    /// The kinds whose create a ResourceQuota rejected.
+    stage: Stage,
+    /// The kinds for which a quota has rejected a create. Later creates of these kinds are skipped.
     over_quota: Vec<Kind>,
     outcome: Outcome,
 }
@@ -188,7 +192,7 @@ impl Executor {
         Self {
             steps: steps.into_iter().map(Arc::new).collect(),
             position: 0,
-            state: State::Ready,
+            stage: Stage::Ready,
             over_quota: Vec::new(),
             outcome: Outcome {
                 results,
@@ -201,32 +205,32 @@ impl Executor {
     pub fn next_request(&mut self) -> Option<Request> {
         let step = self.steps.get(self.position)?;
         let target = step.intent.target().clone();
-        let request = match (&self.state, &step.intent) {
+        let request = match (&self.stage, &step.intent) {
             (
-                State::Ready,
+                Stage::Ready,
                 Intent::Apply {
                     upgrade_managed_fields: true,
                     ..
                 },
             ) => {
-                self.state = State::ReadingManagedFields;
+                self.stage = Stage::ReadingManagedFields;
                 Request::Read { target }
             }
-            (State::Ready | State::Sent, intent) => {
+            (Stage::Ready | Stage::Sent, intent) => {
                 let request = request(intent.clone(), "");
-                self.state = State::Sent;
+                self.stage = Stage::Sent;
                 request
             }
-            (State::Paging(page), intent) => request(intent.clone(), page),
-            (State::RepeatingDryRun, intent) => match request(intent.clone(), "") {
+            (Stage::Paging(page), intent) => request(intent.clone(), page),
+            (Stage::RepeatingDryRun, intent) => match request(intent.clone(), "") {
                 Request::DryRun { target, body } => Request::DryRun {
                     target,
                     body: Arc::new(with_free_name(&body)),
                 },
                 other => other,
             },
-            (State::ReadingExisting | State::ReadingManagedFields, _) => Request::Read { target },
-            (State::UpgradingBeforeApply(body) | State::UpgradingAfterCreate(body), _) => {
+            (Stage::ReadingExisting | Stage::ReadingManagedFields, _) => Request::Read { target },
+            (Stage::UpgradingBeforeApply(body) | Stage::UpgradingAfterCreate(body), _) => {
                 Request::Patch {
                     target,
                     subresource: Subresource::None,
@@ -262,34 +266,36 @@ impl Executor {
         let Some(step) = self.steps.get(self.position).cloned() else {
             return;
         };
-        match (self.state.clone(), response) {
-            (State::Ready | State::Sent | State::Paging(_), Ok(object)) => {
+        match (self.stage.clone(), response) {
+            (Stage::Ready | Stage::Sent | Stage::Paging(_), Ok(object)) => {
                 self.handle_success(&step, object)
             }
-            // The object has passed under its real name, so a failure here does not count.
-            (State::RepeatingDryRun, answer) => {
+            // The first dry run, with the real name, has passed admission. So ignore a failure of
+            // the repeated dry run.
+            (Stage::RepeatingDryRun, answer) => {
                 self.handle_success(&step, answer.unwrap_or_default())
             }
-            (State::ReadingExisting, Ok(object)) => self.check_existing(&step, object),
-            (State::ReadingManagedFields, Ok(object)) => self.upgrade_before_apply(&step, &object),
-            (State::UpgradingBeforeApply(_), Ok(object)) => {
+            (Stage::ReadingExisting, Ok(object)) => self.check_existing(&step, object),
+            (Stage::ReadingManagedFields, Ok(object)) => self.upgrade_before_apply(&step, &object),
+            (Stage::UpgradingBeforeApply(_), Ok(object)) => {
                 self.expect_version(&step, &object);
-                self.state = State::Sent;
+                self.stage = Stage::Sent;
             }
-            (State::UpgradingAfterCreate(_), Ok(object)) => {
+            (Stage::UpgradingAfterCreate(_), Ok(object)) => {
                 self.expect_version(&step, &object);
                 self.advance();
             }
-            // A failed upgrade after a create is retried before the next apply.
-            (State::UpgradingAfterCreate(_), Err(_)) => self.advance(),
+            // If the `managedFields` patch fails after a create, continue. It is retried before the
+            // next apply.
+            (Stage::UpgradingAfterCreate(_), Err(_)) => self.advance(),
             (_, Err(failure)) if step.on_error == OnError::Tolerate => self.tolerate(failure),
             (_, Err(failure)) => self.handle_failure(&step, failure),
         }
         self.skip_creates_over_quota();
     }
 
-    /// Fails the next creates without sending them if a ResourceQuota has rejected their kind.
-    /// Other rejections can be specific to one object, so they skip nothing.
+    /// Skips the next creates, as if they had failed, if a quota has already rejected an object of
+    /// their kind. Other rejections can be specific to one object, so they skip nothing.
     fn skip_creates_over_quota(&mut self) {
         while let Some(step) = self.steps.get(self.position).cloned()
             && let Intent::Create { target, .. } = &step.intent
@@ -301,7 +307,8 @@ impl Executor {
 
     fn handle_success(&mut self, step: &Step, object: Value) {
         match &step.intent {
-            // The response still has the resourceVersion from before the patch.
+            // If the response still has the resourceVersion from before the patch, the patch
+            // changed nothing. Report that as a rejection.
             Intent::Patch { precondition, .. }
                 if step.must_change && precondition.is_met_by(&metadata(&object)) =>
             {
@@ -326,7 +333,7 @@ impl Executor {
                 if let Some(Value::String(page)) = object.pointer("/metadata/continue")
                     && !page.is_empty()
                 {
-                    self.state = State::Paging(page.clone());
+                    self.stage = Stage::Paging(page.clone());
                     return;
                 }
             }
@@ -352,10 +359,11 @@ impl Executor {
                 upgrade_managed_fields: true,
                 ..
             } => {
-                self.state = State::UpgradingAfterCreate(managed_fields_patch(&object));
+                self.stage = Stage::UpgradingAfterCreate(managed_fields_patch(&object));
                 self.record(StepResult::Performed(object));
             }
-            // A plan can check hundreds of a tenant's objects, each of which can be large.
+            // Discard the response to save memory. A plan can check hundreds of objects, and each
+            // can be large.
             Intent::Verify { .. } | Intent::DryRun { .. } => {
                 self.record(StepResult::Performed(Value::Null));
                 self.advance();
@@ -376,11 +384,11 @@ impl Executor {
                     self.handle_unmet_requirement(step)
                 }
             }
-            // The budget is closed, which is no error.
+            // A PodDisruptionBudget refused the eviction. That is not an error, so continue.
             (Intent::Evict { .. }, ErrorKind::Throttled) => self.advance(),
             (_, ErrorKind::Rejected) => self.handle_rejection(step, failure),
             (Intent::DryRun { on_dropped, .. }, ErrorKind::AlreadyExists) => match on_dropped {
-                Some(_) => self.state = State::RepeatingDryRun,
+                Some(_) => self.stage = Stage::RepeatingDryRun,
                 None => self.handle_success(step, Value::Null),
             },
             (
@@ -391,14 +399,14 @@ impl Executor {
                 },
                 kind @ (ErrorKind::NotFound | ErrorKind::Conflict),
             ) if kind == ErrorKind::NotFound || precondition.resource_version.is_none() => {
-                // The object is already deleted, but the cache has yet to observe that.
+                // The object is already deleted, so only wait for the cache to observe that.
                 self.expect_deletion(target, &precondition.uid);
                 self.advance();
             }
             (Intent::Create { .. }, ErrorKind::AlreadyExists)
-                if self.state != State::ReadingExisting =>
+                if self.stage != Stage::ReadingExisting =>
             {
-                self.state = State::ReadingExisting
+                self.stage = Stage::ReadingExisting
             }
             (intent, ErrorKind::NotFound | ErrorKind::Conflict) => {
                 self.outcome.written.extend(conflicting_version(intent));
@@ -411,7 +419,7 @@ impl Executor {
         }
     }
 
-    /// Handles the failure of an optional step, which never becomes that of the reconcile.
+    /// Records the failure of an optional step and continues. The reconcile does not fail.
     fn tolerate(&mut self, failure: Failure) {
         let result = match failure.kind {
             ErrorKind::AlreadyExists
@@ -440,7 +448,8 @@ impl Executor {
             Intent::DryRun { .. } if !denial.is_template_error() => {
                 return self.handle_success(step, Value::Null);
             }
-            // The dry runs have still checked each pod against the quotas.
+            // If the quotas cannot be listed, treat the check as passed. The dry runs still check
+            // each single pod against the quotas.
             Intent::CheckQuotas { .. } => return self.handle_success(step, Value::Null),
             Intent::Create { target, .. } if denial.exceeds_quota() => {
                 self.over_quota.push(target.kind);
@@ -504,7 +513,8 @@ impl Executor {
         }
     }
 
-    /// Accepts an object that an earlier reconcile created, without repeating its event.
+    /// Completes a create step with the object that an earlier reconcile created. The step's
+    /// success event is not recorded again.
     fn accept(&mut self, step: &Step, object: Value) {
         self.expect_version(step, &object);
         self.record(StepResult::Found(object));
@@ -551,14 +561,15 @@ impl Executor {
         }
     }
 
-    /// Starts the `managedFields` upgrade if `object` meets the preconditions of the apply.
+    /// Prepares the patch that converts `managedFields` before an apply. If `object` does not meet
+    /// the apply's precondition, stops with a conflict instead.
     fn upgrade_before_apply(&mut self, step: &Step, object: &Value) {
         if let Intent::Apply { precondition, .. } = &step.intent
             && !precondition.is_met_by(&metadata(object))
         {
             return self.stop_on_conflict();
         }
-        self.state = State::UpgradingBeforeApply(managed_fields_patch(object));
+        self.stage = Stage::UpgradingBeforeApply(managed_fields_patch(object));
     }
 
     fn expect_deletion(&mut self, target: &Target, uid: &Uid) {
@@ -591,7 +602,7 @@ impl Executor {
 
     fn advance(&mut self) {
         self.position += 1;
-        self.state = State::Ready;
+        self.stage = Stage::Ready;
     }
 
     fn stop_on_conflict(&mut self) {
@@ -605,7 +616,7 @@ impl Executor {
     }
 }
 
-/// Builds a failure that the executor finds in a successful response.
+/// Builds a failure for a problem that the executor itself found in a successful response.
 fn own_failure(kind: ErrorKind, message: String) -> Failure {
     Failure {
         kind,
@@ -614,7 +625,8 @@ fn own_failure(kind: ErrorKind, message: String) -> Failure {
     }
 }
 
-/// Returns the expectation that the cache moves past the resourceVersion that caused a conflict.
+/// After a write has conflicted, returns what the next reconcile must wait for: the cache showing
+/// another resourceVersion than the stale one.
 fn conflicting_version(intent: &Intent) -> Option<Written> {
     let (Intent::Patch { precondition, .. }
     | Intent::SetCondition { precondition, .. }
@@ -660,7 +672,8 @@ fn request(intent: Intent, page: &str) -> Request {
             body,
             upgrade_managed_fields,
         } => {
-            // The `managedFields` upgrade has already checked the version, and changed it.
+            // The preceding `managedFields` patch has already checked the resourceVersion and
+            // changed it, so drop that precondition.
             if upgrade_managed_fields {
                 precondition.resource_version = None;
             }
@@ -716,9 +729,9 @@ fn with_precondition(mut body: Value, precondition: &Precondition) -> Value {
     body
 }
 
-/// Builds the patch that *upgrades* `managedFields`: it converts the entry of a POST into an apply
-/// entry, like client-go's `csaupgrade`. Otherwise a later apply could not remove the fields that
-/// the POST set.
+/// Builds the patch that *upgrades* `managedFields`, like client-go's `csaupgrade`: it converts the
+/// `Update` entry of the POST into an `Apply` entry. Otherwise a later apply could not remove the
+/// fields that the POST set.
 fn managed_fields_patch(object: &Value) -> Value {
     let meta = metadata(object);
     let mut entries = object
@@ -741,8 +754,8 @@ fn managed_fields_patch(object: &Value) -> Value {
     json!({"metadata": {"uid": meta.uid.as_str(), "resourceVersion": &*meta.resource_version, "managedFields": entries}})
 }
 
-/// Takes ownership of the fields that a restore tool set when it created a workload. Otherwise an
-/// apply could never remove one of them, such as a renamed container.
+/// Makes lws the field manager of the fields that a backup tool set when it restored a workload.
+/// Otherwise an apply could never remove those fields, such as a renamed container.
 fn take_over_restored_fields(entries: &mut Vec<Value>) {
     let manager = lws_api::names::FIELD_MANAGER;
     let is_creator = |entry: &Value| entry.pointer("/fieldsV1/f:spec/f:selector").is_some();

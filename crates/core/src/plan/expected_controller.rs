@@ -1,4 +1,4 @@
-//! The owner that an existing object is compared with.
+//! The owner that lws expects an existing object to have.
 
 use crate::model::{Kind, Meta, Uid};
 
@@ -7,14 +7,15 @@ use crate::model::{Kind, Meta, Uid};
 pub struct ExpectedController {
     /// The kind of the owner, such as `LeaderWorkerSet` or `Pod`.
     pub kind: &'static str,
-    /// The name of the owner, by which the objects of its predecessor are recognized.
+    /// The name of the owner. It identifies the objects that a deleted owner of the same name has
+    /// left.
     pub name: String,
-    /// The UID of the owner, which alone proves ownership.
+    /// The UID of the owner. Only the UID proves ownership.
     pub uid: Uid,
 }
 
 impl ExpectedController {
-    /// Returns the reference to `owner`, an object of `kind`.
+    /// Creates the expected controller reference to `owner`, an object of `kind`.
     pub fn of(kind: Kind, owner: &Meta) -> Self {
         Self {
             kind: kind.name(),

@@ -15,13 +15,14 @@ use crate::model::{Kind, Meta, Pod, Target, Uid};
 /// requests.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Intent {
-    /// POST. Unlike an apply, it cannot take over a foreign object of the same name.
+    /// Creates an object with a POST. Unlike an apply, this cannot take over someone else's object
+    /// of the same name.
     Create {
         /// The object to create.
         target: Target,
         /// The complete manifest, including its owner reference.
         body: Arc<Value>,
-        /// The check for an existing object, which is fetched with a GET.
+        /// Decides whether to accept an object that already has the name.
         on_already_exists: OnAlreadyExists,
         /// Whether to convert the resulting `managedFields` entry to `Apply`. Otherwise a later
         /// apply could not remove the fields that the POST set.
@@ -31,47 +32,50 @@ pub enum Intent {
     DryRun {
         /// The object to check.
         target: Target,
-        /// Its whole body.
+        /// The complete manifest.
         body: Arc<Value>,
-        /// The warning to record if the manager may not create the object. The step then succeeds,
-        /// because that says nothing about the object.
+        /// The warning to record if lws lacks the permission to create the object. The step then
+        /// succeeds, because that denial does not show an error in the object.
         on_unauthorized: Box<Event>,
-        /// For a workload: its pod template, and the warning to record if the answer lacks a field.
+        /// For a StatefulSet or Deployment: the pod template that was sent, and the warning to
+        /// record if the API server drops one of its fields.
         on_dropped: Option<Arc<(ExpectedTemplate, Event)>>,
     },
-    /// LIST of the ResourceQuotas of a namespace. The step is rejected like a dry run if one of
-    /// them can never admit the group. It succeeds if the manager may not list them.
+    /// Lists the ResourceQuotas of a namespace. The step fails like a rejected dry run if one group
+    /// alone exceeds a hard limit. It succeeds if lws lacks the permission to list quotas.
     CheckQuotas {
         /// The leader of the group.
         target: Target,
         /// The usage of the whole group.
         usage: GroupUsage,
     },
-    /// GET, or a LIST for a [`Requirement`] on several pods. If the requirement is not met, the
+    /// Checks a [`Requirement`] against the API server, bypassing the cache. If it is not met, the
     /// step's failure event and error policy apply, but the reconcile is not retried.
     Verify {
         /// The object to read.
         target: Target,
-        /// The condition that it must meet.
+        /// The condition that the object must meet.
         requirement: Requirement,
     },
-    /// Forced server-side apply. The UID keeps it from recreating a deleted object.
+    /// A forced server-side apply. It includes the UID, so that it cannot recreate a deleted
+    /// object.
     Apply {
         /// The object to update.
         target: Target,
-        /// The condition on the stored object. It needs no resourceVersion if the cache is known to
-        /// reflect the last apply.
+        /// The UID and resourceVersion that the stored object must have. The resourceVersion can be
+        /// omitted if the cache is known to reflect the last apply.
         precondition: Precondition,
         /// The full configuration, without UID and resourceVersion.
         body: Arc<Value>,
-        /// Whether the `managedFields` entry of the create must be converted to `Apply` first.
+        /// Whether the `managedFields` entry of the object's creation must first be converted to
+        /// `Apply`.
         upgrade_managed_fields: bool,
     },
     /// JSON merge patch.
     Patch {
         /// The object to patch.
         target: Target,
-        /// The condition on the stored object.
+        /// The UID and resourceVersion that the stored object must have.
         precondition: Precondition,
         /// The subresource to patch.
         subresource: Subresource,
@@ -82,16 +86,16 @@ pub enum Intent {
     SetCondition {
         /// The pod whose condition is set.
         target: Target,
-        /// The condition on the stored object.
+        /// The UID and resourceVersion that the stored pod must have.
         precondition: Precondition,
-        /// The whole condition.
+        /// The pod condition to set, with all its fields.
         condition: Value,
     },
     /// DELETE. It counts as successful if the object is already deleted.
     Delete {
         /// The object to delete.
         target: Target,
-        /// The condition on the stored object.
+        /// The UID and resourceVersion that the stored object must have.
         precondition: Precondition,
         /// The propagation policy.
         propagation: Propagation,
@@ -108,7 +112,7 @@ pub enum Intent {
 }
 
 impl Intent {
-    /// Builds the creation of an object that is later changed only by patches, if at all.
+    /// Builds a create for an object that lws never updates with server-side apply.
     pub fn create(target: Target, body: Value, on_already_exists: OnAlreadyExists) -> Self {
         Self::Create {
             target,
@@ -118,7 +122,7 @@ impl Intent {
         }
     }
 
-    /// Builds the creation of an object that is later changed by [`Self::apply`].
+    /// Builds a create for an object that lws later updates with [server-side apply](Self::apply).
     pub fn create_for_apply(
         target: Target,
         body: Value,
@@ -132,8 +136,8 @@ impl Intent {
         }
     }
 
-    /// Builds the check that the API server would accept the creation of `body`. `on_unauthorized`
-    /// is recorded if the manager lacks the permission to find out.
+    /// Builds a dry run, which checks that the API server would create `body`. If lws lacks the
+    /// permission to create it, the event `on_unauthorized` is recorded.
     pub fn dry_run(
         target: Target,
         body: Value,
@@ -235,8 +239,8 @@ impl Intent {
         )
     }
 
-    /// Builds the deletion of a pod in whatever state it is by then. Without
-    /// `grace_period_seconds`, the one in its spec applies.
+    /// Builds the deletion of a pod, with only a UID precondition. If `grace_period_seconds` is
+    /// `None`, the pod's own grace period applies.
     pub fn delete_pod(
         pod: &Pod,
         propagation: Propagation,
@@ -266,19 +270,20 @@ impl Intent {
     }
 }
 
-/// The condition on the stored object under which a write takes effect. Otherwise the API server
-/// responds with a conflict.
+/// The UID and resourceVersion that the stored object must have for a write to take effect. If they
+/// differ, the API server responds with a conflict.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Precondition {
-    /// The required UID. It protects a replacement of the same name, so every write has one.
+    /// The required UID. Every write has one, so that it cannot affect a later object of the same
+    /// name.
     pub uid: Uid,
     /// The required resourceVersion, or `None` if any version will do.
     pub resource_version: Option<Arc<str>>,
 }
 
 impl Precondition {
-    /// Requires the object that was read, in any state. This is for a write that stays correct
-    /// whatever has happened to the object since.
+    /// Requires only the UID of the object that was read. Use this for a write that stays correct
+    /// even if the object has changed since.
     pub fn same_object(meta: &Meta) -> Self {
         Self {
             uid: meta.uid.clone(),
@@ -286,14 +291,14 @@ impl Precondition {
         }
     }
 
-    /// Requires the object exactly as it was read. This is for a write that was derived from its
-    /// state, which the cache may show late.
+    /// Requires the UID and resourceVersion of the object that was read. Use this for a write that
+    /// depends on the object's state, because the cache may be stale.
     pub fn unchanged(meta: &Meta) -> Self {
         Self::unchanged_since(meta, meta.resource_version.clone())
     }
 
-    /// Requires the object at `resource_version`. This is for a write that follows another one of
-    /// the same reconcile, after which the cached version would conflict.
+    /// Requires the object at `resource_version`. Use this after an earlier write to the object in
+    /// the same reconcile, because the cached version would conflict.
     pub fn unchanged_since(meta: &Meta, resource_version: Arc<str>) -> Self {
         Self {
             uid: meta.uid.clone(),
@@ -311,28 +316,28 @@ impl Precondition {
     }
 }
 
-/// The condition under which an existing object satisfies a create.
+/// Decides whether a create that fails with `AlreadyExists` accepts the existing object.
 ///
-/// An earlier create may have succeeded without its response being received.
+/// For example, an earlier create may have succeeded although its response was lost.
 #[derive(Clone, Debug, PartialEq)]
 pub enum OnAlreadyExists {
     /// Accepts an object with the expected controller.
     AcceptIfControlled {
         /// The owner that the existing object must have.
         controller: ExpectedController,
-        /// The error message for a foreign object.
+        /// The error message if the existing object belongs to someone else.
         foreign: String,
     },
     /// Accepts an object with the expected controller unless it is terminating.
     AcceptUnlessTerminating {
         /// The owner that the existing object must have.
         controller: ExpectedController,
-        /// The event for a foreign object. It replaces
+        /// The event to record if the existing object belongs to someone else. It replaces
         /// [`Step::on_failure`](super::Step::on_failure).
         foreign: Box<Event>,
     },
-    /// Accepts any object. This is for a kind that is watched without a selector, so that the next
-    /// reconcile finds the object in the cache, and checks its owner.
+    /// Accepts any object. Use this only for a kind that is watched without a label selector. The
+    /// next reconcile then finds the object in the cache and checks its owner.
     AcceptAny,
     /// Accepts a ControllerRevision with the expected controller and the same `data`.
     AcceptIfSameData {
@@ -355,6 +360,6 @@ pub enum Propagation {
 pub enum Subresource {
     /// The object itself.
     None,
-    /// Its status.
+    /// The status subresource.
     Status,
 }

@@ -40,32 +40,32 @@ pub struct Failure {
     pub retry_after: Option<Duration>,
 }
 
-/// A write that the cache must observe before its key is reconciled again.
+/// A write that the cache must observe before the same set or group is reconciled again.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Written {
     /// The kind and name under which the cache stores the object.
     pub target: Target,
-    /// The UID of the written object, which tells it from a replacement of the same name.
+    /// The UID of the written object, which distinguishes it from a later object of the same name.
     pub uid: Uid,
-    /// The state to wait for.
+    /// What the cache must show once it has observed the write.
     pub expectation: Expectation,
 }
 
 /// The cache state that shows that a write has been observed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Expectation {
-    /// This version of the object, or a newer one.
+    /// The cache has this resourceVersion of the object, or a newer one.
     Version(Arc<str>),
-    /// A deletion timestamp, or no object of that UID.
+    /// The cached object has a deletion timestamp, or no object has its UID.
     Deleted,
-    /// Any version except this one, which caused a conflict.
+    /// The cache has any resourceVersion except this one, which caused a conflict.
     NotVersion(Arc<str>),
 }
 
 /// The result of executing a list of steps.
 #[derive(Clone, Debug, PartialEq, Default)]
 pub struct Outcome {
-    /// The writes to wait for.
+    /// The writes that the cache must observe before the next reconcile.
     pub written: Vec<Written>,
     /// Events to post.
     pub events: Vec<Event>,
@@ -80,7 +80,8 @@ pub struct Outcome {
 }
 
 impl Outcome {
-    /// Returns whether every step succeeded.
+    /// Returns whether the steps ran without a failure, a conflict or an abort. Failures of
+    /// optional steps do not count.
     pub fn is_complete(&self) -> bool {
         self.failure.is_none() && !self.conflict && !self.aborted
     }
@@ -93,7 +94,8 @@ impl Outcome {
         steps.iter().zip(&self.results)
     }
 
-    /// Returns the one of the executed `steps` that [`Self::failure`] belongs to.
+    /// Returns the step that caused [`Self::failure`]: the first one that failed and is not
+    /// optional.
     pub(crate) fn first_failed<'a>(&'a self, steps: &'a [Step]) -> Option<&'a Step> {
         self.results_of(steps)
             .find(|(step, result)| result.error().is_some() && step.on_error != OnError::Tolerate)
@@ -109,11 +111,12 @@ pub enum StepResult {
     Skipped,
     /// The request succeeded with this response, which is null for a verification and a dry run.
     Performed(Value),
-    /// A create found this object and accepted it. Its content may differ from the desired one.
+    /// A create found that this object already existed, and accepted it. The object may differ from
+    /// the desired one.
     Found(Value),
     /// The API server refused the request for this reason, with this message.
     Rejected(ApiDenial, String),
-    /// The step failed otherwise, with this message. A write may still have been stored.
+    /// The step failed for another reason, with this message. The write may still have been stored.
     Failed(String),
 }
 

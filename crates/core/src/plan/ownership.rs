@@ -1,8 +1,8 @@
 //! Decides whether the controller may modify an existing object.
 //!
-//! Ownership is determined by the UID in the controller reference. An *orphan*, an object without
-//! a controller, is adopted only if its name, labels and selector all match, and if no other tool
-//! is its [creator](Creator). No other object is modified.
+//! The UID in the controller reference determines ownership. An *orphan* is an object without a
+//! controller. It is adopted only if its name, labels and selector all match, and no other tool
+//! [created it](Creator). No other object is modified.
 
 use std::collections::BTreeMap;
 
@@ -21,9 +21,10 @@ use crate::plan::{Intent, Reason, Step, Subresource};
 /// The relation of an existing object to its expected controller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ownership {
-    /// Controlled by the expected UID; may be terminating.
+    /// The expected owner controls the object, which may be terminating.
     Owned,
-    /// Terminating, or controlled by a deleted owner of the same name. Its name will become free.
+    /// The object is terminating, or a deleted owner of the same name controls it. Its name will
+    /// become free.
     Leftover,
     /// Any other object with a name that the controller needs. It is never modified.
     Foreign,
@@ -45,10 +46,11 @@ pub fn classify(meta: &Meta, expected: &ExpectedController) -> Ownership {
     }
 }
 
-/// Returns whether `lws` may adopt a [leader workload](leader_selector). `selector` is the
-/// workload's `matchLabels`.
+/// Returns whether a StatefulSet or Deployment is an orphan that `lws` may adopt to [run its
+/// leaders](leader_selector). `selector` is the workload's `matchLabels`.
 pub fn is_orphan(meta: &Meta, selector: Option<&CompactMap>, lws: &ObjectKey) -> bool {
-    // It inherits the labels of its set, so only this annotation can show that it is ours.
+    // The workload inherits the labels of its set, so it may look as if another tool had created
+    // it. The `replicas` annotation shows that lws did.
     let is_ours = meta.creator != Creator::OtherTool || state::applied_replicas(meta).is_some();
     is_ours
         && !meta.is_terminating()
@@ -57,8 +59,9 @@ pub fn is_orphan(meta: &Meta, selector: Option<&CompactMap>, lws: &ObjectKey) ->
         && selector == Some(&CompactMap::all(Some(&leader_selector(lws))))
 }
 
-/// Returns whether an unrelated object has the name of the leader workload of `lws`. Its pods can
-/// have the names and labels of members. `sts` and `deployment` are the objects of that name.
+/// Returns whether an unrelated StatefulSet or Deployment has the name that `lws` needs for its
+/// leaders. The pods of that workload could be mistaken for members of the set. `sts` and
+/// `deployment` are the objects with that name.
 pub(crate) fn has_foreign_workload(
     lws: &Lws,
     sts: Option<&StatefulSet>,
@@ -108,8 +111,9 @@ pub(crate) fn orphaned_service_group<'a>(service: &'a Service, lws: &ObjectKey) 
     }
 }
 
-/// Returns whether `leader` needs no other Service than this one, which has the name of its
-/// subdomain. That is so if the leader controls it, or if it belongs to another tool.
+/// Returns whether lws has nothing left to do for the Service that is named after the leader's
+/// subdomain. That is true if the leader controls it and it is not terminating, or if it belongs to
+/// another tool.
 pub(crate) fn is_final_service(service: &Service, leader: &Pod, lws: &ObjectKey) -> bool {
     match classify(
         &service.meta,
@@ -133,12 +137,12 @@ pub(crate) fn controller_reference(kind: Kind, owner: &Meta) -> OwnerReference {
     }
 }
 
-/// Builds the step that aborts a reconcile if the cached owner is stale.
-///
-/// It precedes adoption: an owner that was just deleted with `--cascade=orphan` must not take its
-/// children back, or the garbage collector would delete them. It also precedes destructive writes
-/// that follow from the owner's spec: after a failover, the cache can lack an edit whose effects
-/// it already shows.
+/// Builds a step that aborts the reconcile if the cached owner is stale. Callers put it before two
+/// kinds of writes:
+/// - Adoptions. An owner that was just deleted with `--cascade=orphan` must not adopt its children
+///   again, or the garbage collector would delete them.
+/// - Destructive writes that depend on the owner's spec. After a failover, the cache can show the
+///   effects of an edit before the edit itself.
 pub(crate) fn check_owner(kind: Kind, owner: &Meta) -> Step {
     let intent = Intent::assert_unchanged(kind, owner, Subresource::Status);
     Step::new(Reason::OwnerCheck, intent)
@@ -160,7 +164,7 @@ pub(crate) fn adopt_by_lws(kind: Kind, orphan: &Meta, lws: &Lws) -> Step {
 /// there is no leader.
 pub(crate) fn adopt_or_delete(kind: Kind, orphan: &Meta, leader: Option<&Pod>) -> Option<Step> {
     match leader {
-        // A terminating leader adopts nothing. The orphan is handled once that leader is gone.
+        // A terminating leader must not adopt anything. Handle the orphan once that leader is gone.
         Some(leader) if leader.meta.is_terminating() => None,
         Some(leader) => Some(adopt(
             kind,

@@ -1,4 +1,5 @@
-//! Finds a ResourceQuota that has no room for pods, either now or however much of it is freed.
+//! Checks whether the pods of a group exceed a ResourceQuota, either with its current usage or even
+//! when it is unused.
 
 use std::collections::BTreeMap;
 
@@ -8,19 +9,20 @@ use super::denial::quota_denial;
 use crate::model::Quantity;
 use crate::model::json::list_at;
 
-/// The least that the pods of one group, or some of them, count against a ResourceQuota.
+/// A lower bound on the ResourceQuota usage of a group's pods, or of some of them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GroupUsage {
     /// The number of pods.
     pub pods: u32,
-    /// The sum of their requests, as quantities by resource name.
+    /// The sum of the pods' requests, as quantities by resource name.
     pub requests: BTreeMap<String, String>,
     /// The `priorityClassName` of the pods, if all of them name the same one.
     pub priority_class: Option<String>,
 }
 
 impl GroupUsage {
-    /// Describes a hard limit that the group alone exceeds. `quotas` is a ResourceQuotaList.
+    /// Returns an error message if the group alone exceeds the hard limit of a quota. `quotas` is a
+    /// ResourceQuotaList.
     pub fn exceeded_limit(&self, quotas: &Value) -> Option<String> {
         let quotas = list_at(quotas, "/items");
         for quota in quotas.iter().filter(|quota| self.is_in_scope(quota)) {
@@ -41,8 +43,9 @@ impl GroupUsage {
         None
     }
 
-    /// Returns the denial with which a quota would answer these pods now. Like admission, it reads
-    /// only the status. `quotas` is a ResourceQuotaList.
+    /// Returns the message with which a ResourceQuota would deny these pods now, or `None` if they
+    /// fit. Like quota admission, this reads only the quota's status. `quotas` is a
+    /// ResourceQuotaList.
     pub fn denial(&self, quotas: &Value) -> Option<String> {
         let quotas = list_at(quotas, "/items");
         for quota in quotas.iter().filter(|quota| self.is_in_scope(quota)) {
@@ -64,15 +67,17 @@ impl GroupUsage {
         None
     }
 
-    /// Returns the usage of a key of `spec.hard`, or `None` if it is unknown.
+    /// Returns how much the pods count against `key` in a quota's `spec.hard`, or `None` if that is
+    /// unknown.
     fn amount_of(&self, key: &str) -> Option<Quantity> {
         if key == "pods" || key == "count/pods" {
             return Quantity::parse(&self.pods.into());
         }
         let resource = match key.split_once('.') {
-            // A limit is never below the request.
+            // A limit is never below the request, so the request is a lower bound for both keys.
             Some(("requests" | "limits", resource)) => resource,
-            // Kubernetes counts an extended resource only under its prefixed name.
+            // Kubernetes counts an extended resource only with the prefix `requests.`, so ignore
+            // its bare name.
             _ if key.contains('/') => return None,
             _ => key,
         };
@@ -82,10 +87,11 @@ impl GroupUsage {
         Quantity::parse(&self.requests.get(resource)?.as_str().into())
     }
 
-    /// Returns whether the quota is sure to count all pods of the group.
+    /// Returns whether the quota's scopes are certain to match all pods of the group.
     fn is_in_scope(&self, quota: &Value) -> bool {
         let list = |pointer| list_at(quota, pointer).iter();
-        // The pods of a StatefulSet or Deployment have no `activeDeadlineSeconds`.
+        // The pods of a StatefulSet or Deployment have no `activeDeadlineSeconds`, so they always
+        // match the scope `NotTerminating`.
         list("/spec/scopes").all(|scope| scope == "NotTerminating")
             && list("/spec/scopeSelector/matchExpressions").all(|term| self.matches(term))
     }

@@ -10,28 +10,28 @@ pub enum Reason {
     RevisionDiffers,
     /// A rollout has completed, so older ControllerRevisions are deleted.
     RevisionObsolete,
-    /// The leader workload does not exist.
+    /// The StatefulSet or Deployment of the leader pods does not exist.
     LeaderWorkloadMissing,
-    /// The leader workload differs from the desired state.
+    /// The StatefulSet or Deployment of the leader pods differs from the desired state.
     LeaderWorkloadDiffers,
     /// The cached owner or scaler is checked against the API server before a write that depends on
     /// it, such as an adoption or a scale-down.
     OwnerCheck,
-    /// An orphaned child is adopted.
+    /// An object that has lost its owner reference is adopted.
     OrphanAdopted,
-    /// An orphaned child cannot be reused and is deleted.
+    /// An object that has lost its owner reference cannot be reused, and is deleted.
     OrphanObsolete,
-    /// A workload that upstream v0.10 added or left behind runs the set's pods a second time.
+    /// Upstream v0.10 added or left behind a second workload, which duplicates the set's pods.
     WorkloadDuplicated,
-    /// A worker StatefulSet has a retention policy that deletes claims, or labels or annotations of
-    /// a deployment tool that were copied from the LeaderWorkerSet.
+    /// A worker StatefulSet has a retention policy that deletes volume claims, or has inherited the
+    /// tracking labels or annotations of a deployment tool.
     WorkerStsDiffers,
     /// The metadata of a PersistentVolumeClaim does not match the retention policy.
     ClaimDiffers,
     /// The group of a PersistentVolumeClaim was scaled down under `whenScaled: Delete`.
     ClaimScaledDown,
-    /// A finished rollout has replaced the revision of a PersistentVolumeClaim, and both retention
-    /// rules are `Delete`.
+    /// A finished rollout has replaced the revision that used a PersistentVolumeClaim, and both
+    /// `whenDeleted` and `whenScaled` are `Delete`.
     ClaimReplaced,
     /// A new template is checked with a dry-run pod creation before it is rolled out.
     TemplateChanged,
@@ -39,31 +39,35 @@ pub enum Reason {
     ServiceMissing,
     /// The selector or `publishNotReadyAddresses` of a headless Service was edited.
     ServiceDiffers,
-    /// A headless Service passes from a child to its DisaggregatedSet, or back.
+    /// The ownership of a headless Service passes from a LeaderWorkerSet to its DisaggregatedSet,
+    /// or back.
     ServiceTransferred,
-    /// The child of a headless Service is gone, and so are its pods.
+    /// The LeaderWorkerSet that used a headless Service is gone, and so are its pods.
     ServiceUnused,
     /// A disruption policy has no PodDisruptionBudget.
     PdbMissing,
     /// A PodDisruptionBudget does not match the disruption policy and the groups.
     PdbDiffers,
-    /// A PodDisruptionBudget is not needed, or users' budgets select all its pods.
+    /// A PodDisruptionBudget of lws is no longer needed, for example because the user's own budgets
+    /// select all its pods.
     PdbObsolete,
-    /// A spare group is about to be scaled down, because no eviction waits for it any more.
+    /// A surge group that was added for an eviction is about to be removed, because no eviction
+    /// waits for it any more.
     SurgeUnneeded,
     /// A group has no worker StatefulSet.
     WorkerStsMissing,
     /// All workers of a group exist, and their UIDs are recorded on the leader.
     WorkersRecorded,
-    /// A group whose failure policy has deadlines is ready for the first time.
+    /// A group is ready for the first time, which is recorded on its leader.
     StartupCompleted,
-    /// The leader's record of the unreadiness of its group is out of date.
+    /// The leader's `group-unready` annotation, which says since when its group has been unready,
+    /// is out of date.
     UnreadyRecordDiffers,
     /// A container restart matches an `Ignore` rule.
     RestartIgnored,
     /// The cause of a failure and the action of the failure policy are annotated on the leader.
     FailureRecorded,
-    /// The workers of a failed group get the grace period of the failure policy.
+    /// The workers of a failed group are deleted with the grace period of `failurePolicy`.
     GroupCrashed,
     /// A pod of the group failed.
     GroupFailed,
@@ -76,23 +80,26 @@ pub enum Reason {
     LeaderStuck,
     /// The pod is stuck terminating on an unreachable or deleted node, and is force-deleted.
     PodUnreachable,
-    /// The group has exhausted `maxGroupRestarts`.
+    /// The group may not restart again, because of `maxGroupRestarts` or a `FailGroup` rule.
     #[strum(serialize = "budget_exhausted")]
     LimitReached,
     /// The group failed and is recreated after the restart backoff.
     BackoffStarted,
-    /// A kubelet has rejected a pod of a group in backoff, whose workers are therefore deleted.
+    /// A kubelet has rejected a pod of a group that is in its restart backoff, so the group's
+    /// workers are deleted.
     PodRejected,
     /// Pods are deleted concurrently under `podTerminationPolicy: Parallel`.
     ParallelTermination,
-    /// The leader's containers have exited, but its object stays.
+    /// The leader's containers have exited but its pod object remains, so its workers are deleted.
     #[strum(serialize = "leader_stopped")]
     LeaderExited,
-    /// A finalizer of another program keeps a deleted object, whose pods must stop all the same.
+    /// Another program's finalizer holds a deleted owner, which blocks garbage collection. So lws
+    /// deletes the dependents itself.
     OwnerHeldByFinalizer,
-    /// An exited leader waits only for a StatefulSet that a finalizer of another program keeps.
+    /// An exited leader waits only for its worker StatefulSet, which another program's finalizer
+    /// holds.
     WorkerStsHeldByFinalizer,
-    /// The finalizer that kept the pods after `maxGroupRestarts` was exceeded is removed.
+    /// lws removes its finalizer from the pods of a group that was not allowed to restart again.
     #[strum(serialize = "group_released")]
     GroupFinalized,
     /// The restart counts of deleted groups or revisions are removed.
@@ -102,15 +109,18 @@ pub enum Reason {
     CountInherited,
     /// The scheduling gate of a leader is removed.
     GateRemoved,
-    /// A crash counts against the node on which it began.
+    /// A crash is recorded in `status.nodeFailures` for the node on which it began.
     NodeBlamed,
-    /// The stored failures of nodes, or the list of avoided nodes, are out of date.
+    /// `status.nodeFailures` or `status.avoidedNodes` is out of date.
     NodeFailuresDiffer,
-    /// `status.reclaims` is out of date.
+    /// `status.reclaims`, the list of groups that are deleted to free their capacity, is out of
+    /// date.
     ReclaimsDiffer,
-    /// The workers of a group became ready, or no longer are.
+    /// The `group-ready` pod condition is out of date, because the readiness of the workers has
+    /// changed.
     GroupReadyDiffers,
-    /// The workers of a ready group appear unready, which is checked against the API server.
+    /// The cache shows unready workers in a ready group, so they are checked against the API
+    /// server.
     WorkersUnready,
     /// The stored status is out of date.
     StatusDiffers,
@@ -120,7 +130,7 @@ pub enum Reason {
     ChildDiffers,
     /// A DisaggregatedSet rollout scales a child LeaderWorkerSet.
     ChildRolled,
-    /// The slice of a child LeaderWorkerSet was scaled down.
+    /// A child LeaderWorkerSet belongs to a slice that was removed by lowering `slices`.
     SliceRemoved,
     /// An old revision of a DisaggregatedSet has no groups left.
     #[strum(serialize = "revision_drained")]
@@ -154,17 +164,21 @@ pub enum Reason {
     ComputeDomainFinalized,
     /// The workers of a group do not join the PodGroup of their leader.
     GroupSplit,
-    /// A gated leader counts against a ResourceQuota that earlier groups of its rollout need.
+    /// A leader with a scheduling gate is deleted, because it uses a ResourceQuota that earlier
+    /// groups of its rollout need.
     QuotaNeeded,
-    /// A scaled-down group is removed, because its StatefulSet waits to create a pod first.
+    /// lws deletes a group above `replicas` itself, because the StatefulSet does not scale down
+    /// while it fails to create a pod.
     GroupScaledDown,
     /// The controller of a StatefulSet is asked to retry the creation of a pod.
     CreateRetried,
-    /// A partial group gives up its nodes.
+    /// A partially scheduled group is deleted, to free its nodes or quota.
     GroupReclaimed,
-    /// A rollout replaces an old group that the StatefulSet controller would not reach.
+    /// lws deletes an old group itself, because the StatefulSet's rolling update would not reach
+    /// that group.
     GroupBlocksRollout,
-    /// A stopped rollout is scaled, and a ReplicaSet without a ready group gives up replicas.
+    /// The set was scaled during a stopped rollout, and lws lowers the replicas of a ReplicaSet
+    /// that has no ready group.
     ReplicaSetUnready,
 }
 

@@ -1,4 +1,4 @@
-//! The failure that the group controller stores on a leader before it responds to it.
+//! The failure that the group controller records on a leader pod before it acts on the failure.
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -14,11 +14,11 @@ use crate::model::state::{self, Annotation, UidBinding};
 /// The content of the leader's `group-failure` annotation: a failure, and the action that
 /// `failurePolicy` selected for it.
 ///
-/// The action can take many writes, and they delete the pods whose status shows the failure. With
-/// this record, any later reconcile can carry it out, even after another manager has taken over.
+/// The action can take many writes, which delete the pods whose status shows the failure. The
+/// annotation lets a later reconcile finish the action, even after a controller restart.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct RecordedFailure {
-    /// The [`UidBinding`] to the leader.
+    /// The leader's UID, so that the annotation [does not apply](UidBinding) to a copy of the pod.
     leader: String,
     pub time: Time,
     pub action: FailureAction,
@@ -26,7 +26,8 @@ pub(crate) struct RecordedFailure {
 }
 
 impl RecordedFailure {
-    /// Reads the leader's record, unless it is malformed or belongs to another pod.
+    /// Reads the leader's `group-failure` annotation. Returns `None` if it is missing, is malformed
+    /// or has the UID of another pod.
     pub(crate) fn read(leader: &Pod) -> Option<Self> {
         if !state::has_failure(&leader.meta) {
             return None;
@@ -34,7 +35,7 @@ impl RecordedFailure {
         serde_json::from_str(leader.meta.annotation(annotation::GROUP_FAILURE)).ok()
     }
 
-    /// Encodes the record of a failure for `leader`, as a JSON object.
+    /// Encodes the `group-failure` annotation of `leader` as a JSON object.
     pub(crate) fn encode(
         leader: &Pod,
         action: FailureAction,

@@ -9,22 +9,23 @@ use serde_json::Value;
 use crate::model::json::list_at;
 use crate::model::{Node, NodeState, wire};
 
-/// A condition on a live object.
+/// A condition that an object must meet on the API server, and not only in the cache.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Requirement {
     /// The Node is still in the state that the cache shows.
     NodeState(NodeState),
     /// The PersistentVolumeClaim exists, and all its access modes allow several nodes.
     SharedClaim,
-    /// No pod is labeled with the name of the ComputeDomain. This is checked on the list of them.
+    /// No pod is labeled with the name of the ComputeDomain. The checked object is the list of pods
+    /// with that label.
     NoPodInDomain,
-    /// No pod without that label has a claim from this ResourceClaimTemplate. This is checked on
-    /// each page of the list of them.
+    /// No pod without a ComputeDomain label has a claim from this ResourceClaimTemplate. The
+    /// checked object is each page of the list of those pods.
     NoClaimFrom(Arc<str>),
     /// The LeaderWorkerSet still has the `failurePolicy` that the cache shows. Other changes, such
     /// as those of an autoscaler, do not matter.
     FailurePolicy {
-        /// The cached generation. If it is current, the policy is too.
+        /// The cached generation of the set. If it is still current, the policy has not changed.
         generation: i64,
         /// The cached policy, which is compared if the generation has changed.
         policy: Option<Box<FailurePolicy>>,

@@ -9,23 +9,25 @@ use serde_json::{Value, json};
 use crate::model::{Kind, Pod};
 use crate::plan::{Intent, Reason, Step};
 
-/// The pod deletion cost that makes a ReplicaSet scale down the leaders with this gate first.
+/// The pod deletion cost of a leader that has the scheduling gate. It makes a ReplicaSet remove
+/// those leaders first when it scales down.
 pub(crate) const COST_WHILE_GATED: &str = "-100";
 
-/// The reason of the event about a leader that waits for a terminating group.
+/// The event reason for a leader that keeps its scheduling gate until a terminating group is gone.
 pub const DEFERRED: &str = "GroupReplacementDeferred";
-/// The reason of the event about any other wait at the gate that needs no warning.
+/// The event reason for a leader that keeps its scheduling gate for any other normal cause.
 pub const WAITING: &str = "GroupWaiting";
 
-/// The weight of the term for all domains that were not too small. It is below that of a term
-/// against suspects, so that those still outweigh a cached image among the remaining domains.
+/// The weight of the preferred node affinity term that avoids topology domains that were too small.
+/// It is lower than the weights of `avoidNodes`, so that avoiding a faulty node still outweighs a
+/// cached image.
 const OTHER_DOMAINS_WEIGHT: i32 = 50;
 
-/// Builds the step that removes the gate and its deletion cost. The patch replaces the whole list
-/// of gates, so it needs a resourceVersion precondition.
+/// Builds the step that removes the leader's scheduling gate and its pod deletion cost. The patch
+/// replaces the whole list of gates, so it needs a resourceVersion precondition.
 ///
-/// This is the last moment at which the leader's node affinity can change, so the same patch steers
-/// it away from the `avoided` values of the node label `topology`.
+/// Node affinity is immutable once the gate is gone. So the same patch makes the leader avoid nodes
+/// whose label `topology` has one of the `avoided` values.
 pub(crate) fn remove_gate(leader: &Pod, topology: Option<&str>, avoided: &[String]) -> Step {
     let mut patch = without_gate(leader);
     if let Some(key) = topology
@@ -37,12 +39,12 @@ pub(crate) fn remove_gate(leader: &Pod, topology: Option<&str>, avoided: &[Strin
     Step::new(Reason::GateRemoved, intent)
 }
 
-/// Returns the merge patch of `spec.affinity` that makes a leader prefer other domains. It replaces
-/// the whole list of terms.
+/// Returns the merge patch of `spec.affinity` that makes a leader avoid `domains`, the topology
+/// domains that were too small for its group. The patch replaces all preferred node affinity terms.
 ///
-/// The template or the terms against suspects may favor the very `domains` that were too small, and
-/// the group would return there forever. So every term excludes them, which gives them the score 0
-/// whatever the weights.
+/// The existing terms, from the template or from `avoidNodes`, may favor those domains, so the
+/// group would keep returning there. Therefore every term is changed to exclude the domains, which
+/// then score 0 whatever the weights.
 // Test: `domain_that_was_too_small_meets_no_preference_of_the_replacement`.
 fn avoiding(leader: &Pod, key: &str, domains: &[String]) -> Option<Value> {
     if domains.is_empty() {

@@ -11,9 +11,9 @@ pub struct Step {
     pub intent: Intent,
     /// The reason, for logs and metrics.
     pub reason: Reason,
-    /// The role of the step, if the status depends on more than its success or failure.
+    /// What the step is for. It is set only if the status needs the result of this particular step.
     pub purpose: Option<Purpose>,
-    /// The action on a group that takes effect with this write, if there is one.
+    /// The action that this write performs on a group, such as recreating it. The metrics count it.
     pub intervention: Option<Intervention>,
     /// The pod failure that caused the write, for the log.
     pub cause: Option<PodFailureCause>,
@@ -25,9 +25,11 @@ pub struct Step {
     pub context: Option<String>,
     /// The effect of a failure on the remaining steps and on the status.
     pub on_error: OnError,
-    /// The batch for [`OnError::SkipBatch`]: consecutive steps with the same number.
+    /// The number of the step's batch. Consecutive steps with the same number are skipped together
+    /// by [`OnError::SkipBatch`].
     pub batch: u32,
-    /// Whether the step is a conditional patch that counts as rejected if it changes nothing.
+    /// Whether this patch counts as rejected if it leaves the object unchanged, for example because
+    /// a webhook undid it. The patch needs a resourceVersion precondition.
     pub must_change: bool,
 }
 
@@ -49,7 +51,8 @@ impl Step {
         }
     }
 
-    /// Creates the step with which `intervention` takes effect.
+    /// Creates the step that performs an action on a group, such as recreating it. The metrics
+    /// count the `intervention`.
     pub fn intervene(intervention: Intervention, intent: Intent) -> Self {
         let reason = intervention.reason();
         Self {
@@ -58,7 +61,7 @@ impl Step {
         }
     }
 
-    /// Sets what the result means for the status.
+    /// Sets what the step is for, so that the status can report its result.
     #[must_use]
     pub fn purpose(mut self, purpose: Purpose) -> Self {
         self.purpose = Some(purpose);
@@ -86,7 +89,8 @@ impl Step {
         self
     }
 
-    /// Adds an event about `owner` that names the deleted target and the `cause` of its deletion.
+    /// Adds a success event on `owner` that names the deleted object and the `cause` of its
+    /// deletion.
     #[must_use]
     pub fn report_deletion(
         self,
@@ -106,14 +110,14 @@ impl Step {
         self
     }
 
-    /// Sets the failure event to a `FailedUpdate` warning about `owner` that names the target.
+    /// Sets the failure event to a `FailedUpdate` warning on `owner` that names the written object.
     #[must_use]
     pub fn warn_on_failure(self, owner: impl Into<Reference>) -> Self {
         let warning = self.generic_warning(owner);
         self.event_on_failure(warning)
     }
 
-    /// Returns a `FailedUpdate` warning about `owner` that names the target.
+    /// Returns a `FailedUpdate` warning on `owner` that names the written object.
     pub(crate) fn generic_warning(&self, owner: impl Into<Reference>) -> Event {
         let Target { kind, key } = self.intent.target();
         let note = format!("Failed to reconcile {} {}", kind.name(), key.name);
@@ -134,7 +138,8 @@ impl Step {
         self
     }
 
-    /// Sets whether the step [must change](Self::must_change) its target.
+    /// Sets whether the patch [counts as rejected](Self::must_change) if it leaves the object
+    /// unchanged.
     #[must_use]
     pub fn requiring_change(mut self, must_change: bool) -> Self {
         self.must_change = must_change;
@@ -160,37 +165,38 @@ pub enum OnError {
     Continue,
     /// Skip the remaining steps of this batch and continue with the next batch.
     SkipBatch,
-    /// Continue with the next step. The step is optional: neither its failure nor a conflict fails
-    /// the reconcile, causes a retry or records an event.
+    /// Continue with the next step, because this step is optional. A failure or conflict does not
+    /// fail the reconcile, cause a retry or record an event.
     Tolerate,
 }
 
-/// The role of a step whose result affects the status.
+/// What a step is for, if its result affects the status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
-    /// Stores or checks the restart counts. The status patch needs the resourceVersion of the
-    /// response.
+    /// Stores or checks the restart counts on the LeaderWorkerSet. The status patch that follows
+    /// needs the resourceVersion of the response.
     RestartCounts,
-    /// Writes the leader workload. The response is newer than the snapshot.
+    /// Writes the leaders' StatefulSet or Deployment. The status uses the response, which is newer
+    /// than the cache.
     LeaderWorkload,
-    /// Writes the Service without which the pods cannot resolve each other.
+    /// Writes the set's headless Service, which the pods need to resolve each other.
     SharedService,
-    /// Writes a revision or the PodDisruptionBudget of a LeaderWorkerSet, or corrects the ownership
-    /// of a child. A failure sets `ReplicaFailure`.
+    /// Writes a ControllerRevision or the PodDisruptionBudget of a LeaderWorkerSet, or corrects an
+    /// owner reference. A failure sets the `ReplicaFailure` condition.
     LwsChild,
-    /// Writes the gang scheduling Workload that the leader workload requires.
+    /// Writes the gang scheduling Workload, which must exist before the leader pods.
     GangWorkload,
-    /// Writes a PodGroup that the leader workload requires.
+    /// Writes a PodGroup that must exist before the leader pods.
     GangPodGroup,
     /// Checks a new template with a dry run.
     TemplateCheck,
-    /// Patches the annotations of a DisaggregatedSet. The status patch needs the resourceVersion of
-    /// the response.
+    /// Patches the annotations of a DisaggregatedSet. The status patch that follows needs the
+    /// resourceVersion of the response.
     DsAnnotations,
     /// Creates an object that a DisaggregatedSet needs. A failure sets `ReplicaFailure`.
     DsCreate,
     /// Patches an object of a DisaggregatedSet. A rejection sets `ReplicaFailure`.
     DsUpdate,
-    /// Writes the history of a DisaggregatedSet. A failure shows in no condition.
+    /// Writes a ControllerRevision of a DisaggregatedSet. No condition reports a failure.
     DsHistory,
 }

@@ -1,17 +1,16 @@
-//! Observes which groups lack room, and in which nodes.
+//! Observes which groups lack capacity (nodes or quota), and which groups could release it.
 //!
 //! | Question | Answered by |
 //! |---|---|
-//! | Does this group lack room, since when, and why? | [`Shortage`] |
-//! | Which groups of this set do? | [`Shortages`] |
-//! | Has this role room for none of its groups? | [`UnscheduledRole`] |
-//! | Which nodes could its pods use, and who else wants them? | [`Pool`] |
-//! | Which group has such nodes, and cannot serve? | [`NonServingGroup`] |
-//! | Does a new revision give way to the old one? | [`StableRevision`], [`has_unusable_role`] |
+//! | Does this group lack capacity, since when, and why? | [`Shortage`] |
+//! | Which groups of this set lack capacity? | [`Shortages`] |
+//! | Does this role wait without any scheduled group? | [`UnscheduledRole`] |
+//! | Which nodes could a pod use, and who else needs them? | [`Pool`] |
+//! | Which groups occupy capacity, but do not serve? | [`NonServingGroup`] |
+//! | Does the old revision have priority over the new one? | [`StableRevision`], [`has_unusable_role`] |
 //!
-//! This layer only answers these questions, and writes nothing. Rollouts, drains and the
-//! [capacity controller](crate::controllers::capacity) act on the answers. See
-//! `docs/design/capacity.md`.
+//! This module writes nothing. Rollouts, drains and the [capacity
+//! controller](crate::controllers::capacity) act on the answers. See `docs/design/capacity.md`.
 
 pub(crate) mod node_pool;
 mod pool;

@@ -1,24 +1,25 @@
-//! Finds the node that makes a group fail, although no pod may point to it.
+//! Finds the faulty node that makes a group fail, even if no pod status names that node.
 //!
 //! A broken GPU often shows only as a leader that exits, or as a start that hangs. So **a failure
-//! counts against every node of its group, and new pods avoid a node after `afterFailures` of
-//! them**. They most avoid the nodes with the most failures. Each start then leaves out a node that
-//! was in all the earlier failures, until the group works. See `docs/design/capacity.md`.
+//! counts against every node of its group, and new pods avoid a node after `afterFailures`
+//! failures**. The more failures a node has, the more strongly pods avoid it. Each retry thus omits
+//! a node that was part of all earlier failures, until the group starts. See
+//! `docs/design/capacity.md`.
 //!
 //! # Reading order
 //!
-//! 1. `ranking` has the rule: which nodes are avoided, and in which order.
-//! 2. `preferences` turns the suspects into the node affinity of a new pod.
-//! 3. `explanation` describes them for events and for the plugin.
+//! 1. `ranking` decides which nodes are avoided, and in which order.
+//! 2. `preferences` turns the avoided nodes into the node affinity of a new pod.
+//! 3. `explanation` describes the avoided nodes for events and for the plugin.
 //!
-//! These only read the [`FailureLog`](crate::model::state::failure_log::FailureLog). Other layers
-//! maintain it:
+//! These modules only read the [`FailureLog`](crate::model::state::failure_log::FailureLog). Other
+//! modules maintain it:
 //!
 //! | Module | Task |
 //! |---|---|
 //! | `controllers::group::blame` | Adds crashes and missed deadlines |
 //! | `cache::failed_starts` | Adds a kubelet's rejections and Kueue's timeouts |
-//! | `controllers::capacity::failure_expiry` | Removes failures, and reports the suspects |
+//! | `controllers::capacity::failure_expiry` | Removes failures, and reports the avoided nodes |
 
 mod explanation;
 mod preferences;

@@ -1,4 +1,5 @@
-//! The pod affinity that colocates each slice of a DisaggregatedSet and separates it from others.
+//! The pod affinity that keeps each slice of a DisaggregatedSet in one topology domain, and other
+//! slices out of it.
 
 use k8s_openapi::api::core::v1::PodAffinityTerm;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};
@@ -15,17 +16,17 @@ use crate::model::{Lws, MemberLabels, Pod, PodSelector, state};
 
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
 
-/// The placement of one slice.
+/// The inputs of the pod affinity for one slice of a DisaggregatedSet.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Placement<'a> {
+pub(super) struct SliceAffinity<'a> {
     ds: &'a str,
     slice: u32,
     kind: PlacementType,
-    /// The topology key. Placement is disabled if it is empty.
+    /// The topology key. If it is empty, no affinity is added.
     topology: &'a str,
 }
 
-impl<'a> Placement<'a> {
+impl<'a> SliceAffinity<'a> {
     pub fn new(ds: &'a str, spec: &'a DisaggregatedSetSpec, slice: u32) -> Self {
         Self {
             ds,
@@ -35,7 +36,7 @@ impl<'a> Placement<'a> {
         }
     }
 
-    /// Appends the affinity terms to those of the user.
+    /// Appends the slice's affinity terms to those in the user's pod template.
     pub fn add_to(&self, template: &mut Value) {
         if self.topology.is_empty() || self.kind == PlacementType::None {
             return;
@@ -69,29 +70,33 @@ fn required_terms<'a>(template: &'a mut Value, kind: &str) -> Option<&'a mut Vec
     field.as_array_mut()
 }
 
-/// Returns the topology key of the domain in which workers must follow their leader. They are then
-/// created once the leader is bound, with a node selector for its domain.
+/// Returns the topology key by which workers are pinned to their leader's topology domain. If there
+/// is one, the workers are created after the leader is scheduled, with a node selector for its
+/// domain.
 ///
-/// That is the key of the group's exclusive placement, or else that of the slice if subgroups are
-/// placed exclusively. The scheduler counts a pod only if it matches *all* required affinity terms
-/// of the incoming one, so the slice's term does not restrict the first pod of a subgroup. With
-/// `spec.scheduling`, the leader may wait for its workers, so they cannot wait for it.
+/// The key is that of the group's exclusive placement. If only subgroups are placed exclusively, it
+/// is the key of the slice's pod affinity. That affinity alone does not restrict the first pod of a
+/// subgroup, because the scheduler counts only pods that match *all* required terms.
+///
+/// The slice's key is not used with `spec.scheduling`, because a gang's leader may not be scheduled
+/// until its workers exist.
 pub fn leader_topology(spec: &LeaderWorkerSetSpec) -> Option<String> {
     if let Some(key) = spec.group_topology() {
         return Some(key.to_owned());
     }
-    if !places_subgroups(spec) || spec.scheduling.is_some() {
+    if !has_subgroup_affinity(spec) || spec.scheduling.is_some() {
         return None;
     }
     let leader = spec.leader_worker_template.leader_template().to_value();
     slice_topology(&leader).map(str::to_owned)
 }
 
-/// Returns the topology key of the domain to which `leader` ties its workers, and which a new
-/// leader could leave.
+/// Returns the topology key that confines a group to its leader's topology domain, if recreating
+/// the group could select another domain.
 ///
 /// That is the key of exclusive placement, or of a required pod affinity to the group's own pods.
-/// An affinity to other pods as well, such as those of a slice, would bring the group back.
+/// An affinity that also selects other pods, such as those of a slice, does not count. It would
+/// bring the new group back to the same domain.
 pub(crate) fn colocation_topology(lws: &Lws, leader: &Pod) -> Option<String> {
     if let Some(key) = state::exclusive_topology(&leader.meta) {
         return Some(key.to_owned());
@@ -110,8 +115,8 @@ pub(crate) fn colocation_topology(lws: &Lws, leader: &Pod) -> Option<String> {
     Some(terms.into_iter().find(selects_own_group)?.topology_key)
 }
 
-/// Returns whether a required pod affinity, such as that of a slice, ties each group of `lws` to
-/// the topology domain of the others.
+/// Returns whether a required pod affinity, such as that of a DisaggregatedSet's slice, forces all
+/// groups of `lws` into the same topology domain.
 pub(crate) fn ties_groups(lws: &Lws) -> bool {
     let (templates, labels) = (&lws.spec.leader_worker_template, MemberLabels::of(lws));
     let has_tie = |template: &PodTemplate, is_leader: bool| {
@@ -127,12 +132,12 @@ pub(crate) fn ties_groups(lws: &Lws) -> bool {
     has_tie(templates.leader_template(), true) || has_tie(&templates.worker_template, false)
 }
 
-/// Returns whether the pods of each group of `lws` share a value of the label `key` that its other
-/// groups do not have.
+/// Returns whether the label `key` has a different value for each group of `lws`.
 fn identifies_group(lws: &Lws, key: &str) -> bool {
     match key {
         label::GROUP_KEY | label::GROUP_INDEX => true,
-        // Otherwise, all groups of a slice share the ComputeDomain.
+        // The label identifies a group only if each group has its own ComputeDomain. Otherwise all
+        // groups of a slice share one.
         label::COMPUTE_DOMAIN => state::compute_domain::is_per_group(&lws.meta),
         _ => false,
     }
@@ -145,20 +150,22 @@ fn affinity_terms(template: &PodTemplate) -> Option<Vec<PodAffinityTerm>> {
 }
 
 /// Returns whether the workers get affinity terms for their subgroup.
-pub fn places_subgroups(spec: &LeaderWorkerSetSpec) -> bool {
+pub fn has_subgroup_affinity(spec: &LeaderWorkerSetSpec) -> bool {
     let on_workers = spec.leader_worker_template.worker_template.annotations();
     let annotated = on_workers.get(annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY);
     spec.subgroup_topology().is_some() || annotated.is_some_and(|key| !key.is_empty())
 }
 
-/// Returns the topology key by which a pod or pod template is placed with its slice, if any.
+/// Returns the topology key of the affinity term that keeps a pod or template together with its
+/// slice, if it has that term.
 pub fn slice_topology(pod: &Value) -> Option<&str> {
     let mut terms = required_affinity(pod).iter();
     let term = terms.find(|term| is_slice_term(pod, term))?;
     term.get("topologyKey")?.as_str()
 }
 
-/// Returns whether a pod template has required pod affinity other than that of its slice.
+/// Returns whether a pod template has required pod affinity terms other than those that lws adds
+/// for its slice.
 pub fn has_own_affinity(template: &Value) -> bool {
     required_affinity(template)
         .iter()
@@ -179,7 +186,8 @@ fn is_slice_term(pod: &Value, term: &Value) -> bool {
     }
 }
 
-/// Removes the terms that any placement policy adds for this slice, and the fields left empty.
+/// Removes the affinity terms that lws adds for this slice under any placement policy. Fields that
+/// become empty are removed too.
 pub fn remove_from(template: &mut Value, ds: &str, slice: u32) {
     let Some(spec) = template.get_mut("spec").and_then(Value::as_object_mut) else {
         return;
@@ -231,8 +239,8 @@ fn same_slice(ds: &str, slice: u32) -> Vec<LabelSelectorRequirement> {
     ]
 }
 
-/// Selects the pods of the other slices. `NotIn` also matches pods without a slice label, so slice
-/// 0 adds `Exists` to exclude them.
+/// Selects the pods of the other slices. Pods without a slice label belong to slice 0, but match
+/// `NotIn`. So slice 0 adds `Exists` to leave them out.
 fn other_slices(ds: &str, slice: u32) -> Vec<LabelSelectorRequirement> {
     let own = expression(ds_label::NAME, "In", Some(ds));
     let other = expression(ds_label::SLICE, "NotIn", Some(&slice.to_string()));
@@ -270,8 +278,8 @@ mod tests {
         PlacementType::ExclusiveTopology,
     ];
 
-    fn placement(kind: PlacementType, slice: u32, topology: &str) -> Placement<'_> {
-        Placement {
+    fn placement(kind: PlacementType, slice: u32, topology: &str) -> SliceAffinity<'_> {
+        SliceAffinity {
             ds: "pd",
             slice,
             kind,
@@ -280,7 +288,7 @@ mod tests {
     }
 
     /// Counts the expressions in each affinity term and each anti-affinity term.
-    fn expression_counts(placement: Placement<'_>) -> (Vec<usize>, Vec<usize>) {
+    fn expression_counts(placement: SliceAffinity<'_>) -> (Vec<usize>, Vec<usize>) {
         let mut template = json!({"spec": {"containers": []}});
         placement.add_to(&mut template);
         let counts = |kind: &str| -> Vec<usize> {

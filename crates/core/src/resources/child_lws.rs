@@ -10,14 +10,15 @@ use lws_api::names::ds_label;
 use lws_api::template::PodTemplate;
 use serde_json::{Value, json};
 
-use super::affinity::Placement;
+use super::affinity::SliceAffinity;
 use super::compute_domain::add_claim;
 use super::{
     StringMap, custom_resource, int32, non_default_fields, owned_metadata, spec_patch, string_map,
 };
 use crate::model::{ComputeDomain, Ds, Kind, Lws, state};
 
-/// The label that selects one role of one slice across revisions, unless the user sets it.
+/// The label that selects the pods of one role in one slice, across revisions. lws adds it unless
+/// the user has set it.
 pub const APP_LABEL: &str = "app";
 
 /// The inputs of a child LeaderWorkerSet.
@@ -25,20 +26,21 @@ pub const APP_LABEL: &str = "app";
 pub struct ChildLws<'a> {
     /// The owner, which also provides the placement policy and the default `minReadySeconds`.
     pub ds: &'a Ds,
-    /// The role from its spec.
+    /// The role from the DisaggregatedSet's spec.
     pub role: &'a Role,
     /// The index of the slice.
     pub slice: u32,
     /// The revision in the child's name and labels.
     pub revision: &'a str,
-    /// The content hash of the roles, which identifies the revision whatever its name. The copy of
-    /// a child that upstream created has none, or a rollback could not adopt their revision.
+    /// The hash of the roles, which identifies the revision even if it has another name. It is
+    /// `None` for a copy of a child that the upstream controller created, so that a rollback can
+    /// still adopt that revision.
     pub content_hash: Option<&'a str>,
     /// The number of groups at creation.
     pub replicas: u32,
     /// The number of groups after the rollout, for the `initial-replicas` annotation.
     pub initial_replicas: u32,
-    /// The limits for a rollout within the child.
+    /// The `maxSurge` and `maxUnavailable` of the child's own `rolloutStrategy`.
     pub limits: ChildLimits,
 }
 
@@ -71,7 +73,7 @@ pub fn name(ds: &str, slice: u32, revision: &str, role: &str) -> String {
 
 /// Builds a child LeaderWorkerSet.
 pub fn child_lws(child: &ChildLws<'_>) -> Value {
-    // A role without a spec yields no template, so the API server rejects its child.
+    // If the role has no spec, the child has no pod template, and the API server rejects it.
     custom_resource(
         Kind::LeaderWorkerSet,
         child.metadata(),
@@ -80,7 +82,8 @@ pub fn child_lws(child: &ChildLws<'_>) -> Value {
 }
 
 impl ChildLws<'_> {
-    /// Returns the object that [`child_lws`] builds as a model, which is the input of a dry run.
+    /// Returns the child LeaderWorkerSet in the form that the cache uses, as the input of a dry
+    /// run.
     pub(crate) fn to_lws(self) -> Lws {
         Lws::from(LeaderWorkerSet {
             metadata: self.metadata(),
@@ -139,7 +142,8 @@ impl ChildLws<'_> {
     fn spec(&self) -> Option<LeaderWorkerSetSpec> {
         let mut spec = self.role.spec.clone()?;
         spec.min_ready_seconds = self.ds.spec.min_ready_seconds_for(self.role);
-        // A child has one revision. The deadline and the history belong to the DisaggregatedSet.
+        // A child never changes its revision, so the progress deadline and the revision history
+        // apply only to the DisaggregatedSet.
         spec.progress_deadline_seconds = None;
         spec.revision_history_limit = None;
         if let Some(strategy) = &mut spec.rollout_strategy
@@ -164,7 +168,7 @@ impl ChildLws<'_> {
     fn pod_template(&self, mut template: Value) -> PodTemplate {
         let labels = self.labels(template.pointer("/metadata/labels/app").is_some());
         json_patch::merge(&mut template, &json!({"metadata": {"labels": labels}}));
-        Placement::new(&self.ds.key().name, &self.ds.spec, self.slice).add_to(&mut template);
+        SliceAffinity::new(&self.ds.key().name, &self.ds.spec, self.slice).add_to(&mut template);
         if self.ds.shares_slice_domain(self.role) {
             let domain = ComputeDomain::slice_name(&self.ds.meta, self.slice, self.revision);
             add_claim(&mut template, &domain);
@@ -184,7 +188,8 @@ pub fn limits_patch(limits: ChildLimits) -> Value {
     })
 }
 
-/// Writes both limits as integers. A percentage could round to 0 while the child is being scaled.
+/// Builds the rolling update configuration with both limits as integers, because a percentage could
+/// round to 0 while the child is scaled.
 fn rolling_update(limits: ChildLimits, partition: Option<i32>) -> RollingUpdateConfiguration {
     RollingUpdateConfiguration {
         partition,

@@ -19,9 +19,10 @@ pub(super) fn add_claims(sts: &mut Value, template: &LeaderWorkerTemplate, names
     }
 }
 
-/// Returns the retention policy of every StatefulSet.
+/// Returns the `persistentVolumeClaimRetentionPolicy` that every StatefulSet gets, which is always
+/// `Retain`.
 ///
-/// A worker StatefulSet is deleted whenever its group is recreated, so it must not own claims.
+/// A worker StatefulSet is deleted whenever its group is recreated, so it must not own the claims.
 /// The LeaderWorkerSet controller enforces the user's policy instead.
 pub(crate) fn retain_always() -> Value {
     to_json(StsRetentionPolicy {
@@ -30,8 +31,8 @@ pub(crate) fn retain_always() -> Value {
     })
 }
 
-/// Returns a form of claim templates that is equal for equivalent values, such as `1Gi` and
-/// `1024Mi`, and ignores API server defaults and labels.
+/// Normalizes volume claim templates for comparison. Labels and API server defaults are ignored,
+/// and equivalent values such as `1Gi` and `1024Mi` become equal.
 pub(crate) fn normalized(templates: impl IntoIterator<Item = Value>) -> Value {
     let defaulted = templates.into_iter().map(|template| {
         let mut claim = json!({"spec": {"volumeMode": "Filesystem"}});
@@ -41,12 +42,12 @@ pub(crate) fn normalized(templates: impl IntoIterator<Item = Value>) -> Value {
     normalize(&json!({"volumeClaimTemplates": defaulted.collect::<Vec<_>>()}))
 }
 
-/// Converts a claim template of a LeaderWorkerSet into that of a StatefulSet.
+/// Converts a volume claim template of a LeaderWorkerSet into that of a StatefulSet.
 ///
-/// The labels are left out, and the controller adds them to the claims. Upstream omits them too,
-/// and could never update a StatefulSet whose immutable templates have them. It also omits
-/// annotations, finalizers and parts of the spec, but those must be present when a volume is
-/// provisioned.
+/// Labels are left out, and lws adds them to the claims instead. The upstream controller omits them
+/// too, so after a switch back it could not update a StatefulSet whose immutable templates had
+/// labels. Unlike upstream, this keeps annotations, finalizers and the whole spec, because
+/// provisioning a volume needs them.
 fn claim_template(claim: &Value, namespace: &str) -> Value {
     without_nulls(&json!({
         "apiVersion": "v1",

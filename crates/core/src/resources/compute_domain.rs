@@ -1,4 +1,5 @@
-//! A [`ComputeDomain`], and the claim of its channel in a pod or pod template.
+//! Builds a [`ComputeDomain`], and adds its *channel* (the claim through which a pod joins it) to a
+//! pod or template.
 
 use std::collections::BTreeSet;
 
@@ -18,11 +19,11 @@ use crate::model::{ComputeDomain, Kind, Meta, ObjectKey, Uid, is_positive};
 const CONTAINERS: &str = "/spec/containers";
 const INIT_CONTAINERS: &str = "/spec/initContainers";
 
-/// Builds the domain `key` for the set with the UID `owner`. It gets the labels `inherited` of
-/// `source`, which identify its group or slice.
+/// Builds the ComputeDomain `key` for the set with the UID `owner`. The `inherited` labels are
+/// copied from `source`, and identify the group or slice.
 ///
-/// It has no owner reference: the garbage collector would delete it together with the set, and the
-/// driver would then disconnect the pods that are still finishing their requests.
+/// The ComputeDomain has no owner reference. Otherwise the garbage collector would delete it with
+/// the set, and the driver would disconnect pods that are still finishing requests.
 pub(crate) fn compute_domain(
     key: &ObjectKey,
     owner: &Uid,
@@ -38,19 +39,21 @@ pub(crate) fn compute_domain(
         finalizers: Some(vec![COMPUTE_DOMAIN_FINALIZER.to_owned()]),
         ..Default::default()
     };
-    // With 0 nodes, a pod starts without waiting for the others to join.
+    // With `numNodes: 0`, a pod starts without waiting for the other pods to join the domain.
     let spec = json!({"numNodes": 0, "channel": {"resourceClaimTemplate": {"name": &*key.name}}});
     custom_resource(Kind::ComputeDomain, metadata, spec)
 }
 
-/// Returns whether any container of a group would claim a channel. Otherwise it gets no domain.
+/// Returns whether any container of a group would join a ComputeDomain. If none would, the group
+/// gets no ComputeDomain.
 pub(crate) fn needs_domain(group: &LeaderWorkerTemplate) -> bool {
     let mut templates = group.leader_template.iter().chain([&group.worker_template]);
     templates.any(|template| !channel_containers(&template.to_value()).is_empty())
 }
 
-/// Gives the [`channel_containers`] of a pod or template the channel of `domain`, in place of any
-/// other. A pod without such containers gets no claim, so that it needs no node with GPUs.
+/// Adds the claim for the ComputeDomain `domain` to a pod or template, and to its
+/// [`channel_containers`]. It replaces a claim for any other domain. If no container needs the
+/// claim, none is added, so that the pod needs no GPU node.
 pub(crate) fn add_claim(pod: &mut Value, domain: &str) {
     let names = channel_containers(pod);
     if names.is_empty() {
@@ -69,7 +72,8 @@ pub(crate) fn add_claim(pod: &mut Value, domain: &str) {
     }
 }
 
-/// Undoes [`add_claim`], except that `resources` may be left empty.
+/// Removes the ComputeDomain claim from a pod or template and its containers. An empty `resources`
+/// field may remain.
 pub(crate) fn remove_claim(pod: &mut Value) {
     set_channel(pod.get_mut("spec"), "resourceClaims", None);
     for list in [CONTAINERS, INIT_CONTAINERS] {
@@ -79,8 +83,8 @@ pub(crate) fn remove_claim(pod: &mut Value) {
     }
 }
 
-/// Returns the names of the containers that claim the channel: the [listed](listed_containers)
-/// ones, or else those that request GPUs.
+/// Returns the names of the containers that join the ComputeDomain. They are those in the
+/// annotation `compute-domain-containers`, or else those that request GPUs.
 pub(crate) fn channel_containers(pod: &Value) -> BTreeSet<String> {
     let listed: Option<BTreeSet<&str>> = listed_containers(pod).map(BTreeSet::from_iter);
     long_running_containers(pod)
@@ -98,7 +102,8 @@ pub(crate) fn listed_containers(pod: &Value) -> Option<Vec<&str>> {
     Some(list.split(',').map(str::trim).collect())
 }
 
-/// Iterates over the containers and the sidecars. Other init containers never claim the channel.
+/// Iterates over the regular containers and the sidecars. Other init containers never join a
+/// ComputeDomain.
 pub(crate) fn long_running_containers(pod: &Value) -> impl Iterator<Item = ContainerRef<'_>> {
     let sidecars = list_at(pod, INIT_CONTAINERS)
         .iter()
@@ -122,7 +127,8 @@ fn requests_gpus(container: ContainerRef<'_>) -> bool {
     })
 }
 
-/// Replaces or removes the channel in the list of claims that is the field `list` of `parent`.
+/// Sets the ComputeDomain's claim in the field `list` of `parent`, or removes that claim if
+/// `channel` is `None`.
 fn set_channel(parent: Option<&mut Value>, list: &str, channel: Option<Value>) {
     let Some(Value::Object(fields)) = parent else {
         return;

@@ -19,7 +19,7 @@ pub(crate) struct DsRevision<'a> {
     pub hash: &'a str,
     pub number: i64,
     pub change_cause: Option<&'a str>,
-    /// The output of [`data`].
+    /// The `data` field, which stores the roles. [`data`] builds it.
     pub data: &'a Value,
 }
 
@@ -29,7 +29,7 @@ impl DsRevision<'_> {
         let labels = string_map([
             (ds_label::NAME, &*ds.key().name),
             (ds_label::REVISION, self.revision),
-            // The controller watches only ControllerRevisions that have this label. The empty value
+            // lws watches only ControllerRevisions that have this label, so set it. The empty value
             // matches no LeaderWorkerSet.
             (label::NAME, ""),
         ]);
@@ -62,7 +62,7 @@ pub(crate) fn data(roles: &[Role]) -> Value {
     json!({"spec": {"roles": roles}})
 }
 
-/// Decodes the output of [`data`].
+/// Decodes the roles from the `data` field of a ControllerRevision.
 pub(crate) fn roles(data: &Value) -> serde_json::Result<Vec<Role>> {
     Vec::deserialize(data.pointer("/spec/roles").unwrap_or(&Value::Null))
 }

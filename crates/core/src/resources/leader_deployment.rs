@@ -14,22 +14,24 @@ use crate::plan::ownership::leader_selector;
 
 /// Annotations with this prefix belong to the Deployment controller.
 const DEPLOYMENT_PREFIX: &str = "deployment.kubernetes.io/";
-/// The `progressDeadlineSeconds` with which a Deployment has no deadline. With the default, tools
-/// would show it as failed whenever a group loads for 10 minutes.
+/// The value of `progressDeadlineSeconds` that disables a Deployment's deadline. With the default,
+/// tools would show the Deployment as failed whenever a model takes 10 minutes to load.
 const NO_DEADLINE: i32 = i32::MAX;
 
-/// The settings with which the controller steers the Deployment. `maxSurge` is always the spec's.
+/// The fields of the leaders' Deployment through which lws controls a rollout. `maxSurge` is always
+/// copied from the LeaderWorkerSet.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct DeploymentParameters {
     /// The number of groups.
     pub replicas: u32,
-    /// The groups that are added to those, so that others can be evicted.
+    /// The number of surge groups that are added to `replicas`, to replace groups that are being
+    /// evicted.
     pub eviction_surge: u32,
     /// `maxUnavailable` in groups, or `None` for the value of the spec, which may be a percentage.
     pub max_unavailable: Option<u32>,
     /// The seconds for which a leader must be ready before it counts as available.
     pub min_ready_seconds: i32,
-    /// Whether the Deployment only scales, and replaces no leader.
+    /// Whether the Deployment is paused, so that it still scales but replaces no leader.
     pub is_paused: bool,
 }
 
@@ -65,7 +67,7 @@ pub fn leader_deployment(leaders: &LeaderTemplate<'_>, parameters: DeploymentPar
         spec.paused = Some(true);
     }
     if let seconds @ 1.. = parameters.min_ready_seconds {
-        // Kubernetes requires it to be below the deadline.
+        // Kubernetes requires `minReadySeconds` to be below `progressDeadlineSeconds`.
         spec.min_ready_seconds = Some(seconds.min(NO_DEADLINE - 1));
     }
     let mut deployment = to_json(Deployment {
@@ -77,17 +79,17 @@ pub fn leader_deployment(leaders: &LeaderTemplate<'_>, parameters: DeploymentPar
     deployment
 }
 
-/// Returns whether Kubernetes acts on this annotation of a Deployment. The Deployment does not
-/// inherit those, because the user has addressed them to the set. Kubernetes 1.38, for example,
-/// rejects a Deployment that has `group-template-name` without `workload-name`.
+/// Returns whether Kubernetes acts on this annotation of a Deployment. These annotations are not
+/// copied from the LeaderWorkerSet, because the user meant them for the set. For example,
+/// Kubernetes 1.38 rejects a Deployment that has `group-template-name` without `workload-name`.
 // Test: `delegation_annotations_do_not_reach_a_deployment`.
 fn is_read_by_kubernetes(key: &str) -> bool {
     key.starts_with(DEPLOYMENT_PREFIX) || DELEGATION.contains(&key)
 }
 
-/// Adds the [`DELEGATION`] annotations of the `stored` Deployment to `desired`. Upstream and
-/// earlier releases copied them from the set, and Kubernetes 1.38 rejects an apply that removes
-/// them.
+/// Copies the gang scheduling annotations in [`DELEGATION`] from the `stored` Deployment to
+/// `desired`. An existing Deployment may have inherited them from its set, and Kubernetes 1.38
+/// rejects an apply that removes them.
 // Test: `deployment_keeps_only_the_delegation_annotations_that_it_has`.
 pub(crate) fn keep_delegation(stored: &Meta, desired: &mut Value) {
     for key in DELEGATION {
@@ -99,7 +101,8 @@ pub(crate) fn keep_delegation(stored: &Meta, desired: &mut Value) {
 
 fn strategy(lws: &Lws, max_unavailable: Option<u32>) -> DeploymentStrategy {
     let (mut unavailable, surge) = (lws.spec.max_unavailable(), lws.spec.max_surge());
-    // A LeaderWorkerSet with 0 replicas may set both limits to 0, but a Deployment may not.
+    // A LeaderWorkerSet with 0 replicas may set both limits to 0, but a Deployment may not. In that
+    // case, use `maxUnavailable: 1`.
     let is_zero =
         |limit: &IntOrString| IntOrPercent::parse(limit).is_some_and(IntOrPercent::is_zero);
     if let Some(groups) = max_unavailable {
@@ -123,7 +126,8 @@ pub fn template(leaders: &LeaderTemplate<'_>) -> Value {
     let mut patch = leaders.patch();
     patch.store(state::encode_hash_identity());
     patch.spec.subdomain = Some(lws.key().name.to_string());
-    // The Deployment paces a rollout by the leaders' readiness, which must include the workers.
+    // The Deployment's rollout sees only the readiness of the leaders. So add a readiness gate that
+    // waits for the workers.
     if group_size(&lws.spec) > 1 {
         patch.spec.readiness_gates = Some(readiness_gates(template));
     }

@@ -14,7 +14,7 @@ use crate::plan::ownership::leader_selector;
 /// The inputs of the leader StatefulSet.
 #[derive(Clone, Copy, Debug)]
 pub struct LeaderSts<'a> {
-    /// The inputs of its pod template.
+    /// The inputs of the leader pod template.
     pub leaders: LeaderTemplate<'a>,
     /// `spec.replicas` of the LeaderWorkerSet.
     pub desired_replicas: u32,

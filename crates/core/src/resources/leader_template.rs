@@ -23,7 +23,7 @@ pub struct LeaderTemplate<'a> {
     pub parallel_termination: bool,
     /// The PodGroup settings of the leaders, if gang scheduling is enabled.
     pub pod_group: Option<&'a PodGroupRef>,
-    /// The start of the names of the groups' own ComputeDomains, if they get any.
+    /// The name prefix of the ComputeDomains, if each group gets its own.
     pub domain_prefix: Option<&'a str>,
 }
 
@@ -51,7 +51,7 @@ impl<'a> LeaderTemplate<'a> {
         }
     }
 
-    /// Returns the labels and annotations of leader pods.
+    /// Returns the patch that adds the labels and annotations of lws to the leader pod template.
     pub(super) fn patch(&self) -> TemplatePatch {
         let spec = &self.lws.spec;
         let labels = [

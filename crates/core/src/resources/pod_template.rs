@@ -23,7 +23,8 @@ struct PodMetadataPatch {
     annotations: StringMap,
 }
 
-/// A subset of `PodSpec`. That type always serializes `containers`, which would erase the user's.
+/// The fields of a pod spec that lws sets. `PodSpec` cannot be used as a patch, because it always
+/// serializes `containers`, which would erase the user's containers.
 #[derive(Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct PodSpecPatch {
@@ -66,7 +67,7 @@ impl TemplatePatch {
         patch
     }
 
-    /// Adds an annotation that is read back from the pods.
+    /// Adds an annotation to the pod template.
     pub fn store(&mut self, (key, value): state::Annotation) {
         self.metadata.annotations.insert(key.to_owned(), value);
     }

@@ -1,4 +1,4 @@
-//! The effective resource requests of a pod or a group, which a scheduler must find room for.
+//! Computes the effective resource requests of a pod or a group, as the scheduler counts them.
 
 use std::collections::BTreeMap;
 
@@ -10,16 +10,17 @@ use serde_json::Value;
 use super::group_size;
 use crate::model::Quantity;
 
-/// The most extended resources of a pod that are considered.
+/// The maximum number of different extended resources that are read from a pod template.
 const MAX_DEVICE_KINDS: usize = 8;
-/// The name under which [`devices`] lists the devices from ResourceClaimTemplates.
+/// The resource name under which [`devices`] reports that a pod has claims from
+/// ResourceClaimTemplates.
 pub(crate) const CLAIMED_DEVICES: &str = "resourceClaims";
 
-/// Returns the amounts of the extended resources that a pod from `template` requests, and one of
-/// [`CLAIMED_DEVICES`] if it has claims from templates.
+/// Returns the extended resources that a pod from `template` requests, with their amounts. If the
+/// pod has claims from ResourceClaimTemplates, they count as one unit of [`CLAIMED_DEVICES`].
 ///
-/// lws does not read those templates, and charts give each release its own. So all of them count as
-/// one resource, whatever their names.
+/// lws does not read those templates, and charts name them differently for each release. So all of
+/// them count as the same resource.
 // Test: `claim_templates_of_any_name_are_one_resource`.
 pub(crate) fn devices(template: &PodTemplate) -> BTreeMap<String, u64> {
     let requests = Requests::for_pod(template);
@@ -61,8 +62,8 @@ impl Requests {
     pub fn for_pod(template: &PodTemplate) -> Self {
         let mut total = Self::for_containers(template);
         let pod_level = template.spec_field("resources").unwrap_or_default();
-        // A pod-level limit is the default only for what no container requests, and for huge pages,
-        // which cannot be overcommitted.
+        // As in the API server, a pod-level limit becomes the request only if no container requests
+        // the resource. For huge pages it always does, because they cannot be overcommitted.
         for (resource, limit) in Self::parse(pod_level.get("limits")).0 {
             if resource.starts_with("hugepages-") || !total.0.contains_key(&resource) {
                 total.0.insert(resource, limit);
@@ -85,7 +86,7 @@ impl Requests {
         })
     }
 
-    /// Returns the most that the containers of a pod request at any one time.
+    /// Returns the peak requests of a pod's containers, including init containers and sidecars.
     fn for_containers(template: &PodTemplate) -> Self {
         let mut total = Self::default();
         for container in &template.containers() {
@@ -99,7 +100,8 @@ impl Requests {
                 total.add(&running);
                 sidecars.add(&running);
             } else {
-                // `total` already covers the resources that only sidecars request.
+                // Add the sidecars' requests only for this container's resources. `total` already
+                // covers the other resources.
                 for (resource, quantity) in &mut running.0 {
                     if let Some(sidecar) = sidecars.0.get(resource) {
                         *quantity = quantity.saturating_add(sidecar);
@@ -112,7 +114,8 @@ impl Requests {
         total
     }
 
-    /// The API server defaults each missing request to its limit in pods, but not in templates.
+    /// Returns the requests of a container. A missing request defaults to the limit, which the API
+    /// server does in pods but not in templates.
     fn for_container(container: &Value) -> Self {
         let list = |pointer| Self::parse(container.pointer(pointer));
         let mut requests = list("/resources/limits");
@@ -125,7 +128,7 @@ impl Requests {
         self.0.len()
     }
 
-    /// Formats the quantities.
+    /// Returns the quantities as strings, by resource name.
     pub fn into_strings(self) -> BTreeMap<String, String> {
         self.0
             .into_iter()
@@ -133,7 +136,8 @@ impl Requests {
             .collect()
     }
 
-    /// Parses a resource list. Invalid entries are skipped, because the API server rejects the pod.
+    /// Parses a resource list. Invalid entries are skipped, because the API server will reject the
+    /// pod anyway.
     fn parse(list: Option<&Value>) -> Self {
         let entries = list.and_then(Value::as_object).into_iter().flatten();
         let valid = entries

@@ -14,7 +14,8 @@ use crate::model::identity::safe_digits;
 use crate::model::{Kind, Lws, state};
 use crate::revision::fnv::fnv_1;
 
-/// Leaves room for the hash and the revision number in a 253-character name.
+/// The maximum length of the set's name within a revision's name. The hash and the revision number
+/// must also fit in 253 characters.
 const MAX_PREFIX_LENGTH: usize = 220;
 
 /// Returns a strategic merge patch with the fields of `spec` whose change starts a rollout.
@@ -38,8 +39,8 @@ pub fn revision_data(spec: &LeaderWorkerSetSpec) -> Value {
     json!({"spec": stored})
 }
 
-/// Adds the request for a ComputeDomain per group to [`revision_data`], if it `is_enabled`. It is
-/// left out otherwise, so that `disabled` starts no rollout.
+/// Adds the `auto-compute-domain` annotation to [`revision_data`] if `is_enabled`. Otherwise the
+/// annotation is left out, so that setting it to `disabled` starts no rollout.
 pub fn with_compute_domains(mut data: Value, is_enabled: bool) -> Value {
     if is_enabled {
         let annotations = json!({annotation::AUTO_COMPUTE_DOMAIN: state::compute_domain::ENABLED});
@@ -65,7 +66,8 @@ pub fn canonical(data: &Value) -> String {
         .replace('\u{2029}', "\\u2029")
 }
 
-/// Hashes the output of [`canonical`] to at most 10 characters for use in names and labels.
+/// Hashes [serialized revision data](canonical) to at most 10 characters, for use in names and
+/// labels.
 pub fn revision_hash(canonical: &str) -> String {
     safe_digits(fnv_1(canonical.as_bytes()))
 }

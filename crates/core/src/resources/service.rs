@@ -50,13 +50,14 @@ fn service(lws: &Lws, name: &str, selector: StringMap, owner_kind: Kind, owner: 
     })
 }
 
-/// The reason of the event that carries the result of [`explain_unusable`].
+/// The reason of the event which warns that workers cannot resolve their leader through another
+/// tool's Service.
 pub(crate) const SERVICE_UNUSABLE: &str = "ServiceUnusable";
 
-/// Explains why workers cannot resolve their leader through a `service` of another tool, or returns
-/// `None` if they can, or if there are no workers.
+/// Returns a warning if workers cannot resolve their leader through `service`, which another tool
+/// created. Returns `None` if they can, or if the set has no workers.
 ///
-/// `leader` is the leader for the Service of one group, and `None` for the shared Service.
+/// Pass `leader` for the Service of one group, and `None` for the Service that all groups share.
 pub fn explain_unusable(service: &Service, lws: &Lws, leader: Option<&Pod>) -> Option<String> {
     let mut labels = lws.spec.leader_worker_template.leader_template().labels();
     labels.extend(lws_labels(lws, &[(label::WORKER_INDEX, "0")]));

@@ -47,7 +47,8 @@ pub fn worker_sts(group: &WorkerSts<'_>) -> Value {
     let mut labels = inherit(&lws.meta.labels, pod_labels.clone());
     labels.insert(label::ROLE.to_owned(), role::WORKER.to_owned());
     let mut annotations = inherit(&lws.meta.annotations, StringMap::new());
-    // Restarting the leaders replaces the workers too. Reloader would only run into denials here.
+    // Keep Reloader from restarting the worker StatefulSet, because the webhook would deny that.
+    // Restarting the leaders replaces the workers anyway.
     annotations.retain(|key, _| !key.contains(RELOADER_DOMAIN));
     let mut sts = to_json(StatefulSet {
         metadata: ObjectMeta {
@@ -59,7 +60,7 @@ pub fn worker_sts(group: &WorkerSts<'_>) -> Value {
             service_name: Some(leader.subdomain.to_string()),
             replicas: Some(int32(group_size(group.spec)) - 1),
             pod_management_policy: Some("Parallel".to_owned()),
-            // Index 0 is the leader.
+            // Workers start at ordinal 1, because index 0 is the leader.
             ordinals: Some(StatefulSetOrdinals { start: Some(1) }),
             selector: match_labels(lws_labels(lws, &selector)),
             ..Default::default()
@@ -92,7 +93,8 @@ fn template(group: &WorkerSts<'_>, labels: StringMap) -> Value {
     }
     patch.spec.node_selector = group.topology.map(|label| string_map([label]));
     let mut template = patch.apply(&group.spec.leader_worker_template.worker_template);
-    // The pod webhook sets this label. A value copied from a leader would mark workers as leaders.
+    // Remove `worker-index` from the template, because the pod webhook sets it. A value that was
+    // copied from a leader would make the workers look like leaders.
     if let Some(Value::Object(labels)) = template.pointer_mut("/metadata/labels") {
         labels.remove(label::WORKER_INDEX);
     }

@@ -1,7 +1,7 @@
 //! The *content hash*, which identifies a revision of a DisaggregatedSet.
 //!
-//! Child LeaderWorkerSets record this hash, so its input format must never change. They are
-//! normally named after [another one](super::upstream_hash).
+//! Child LeaderWorkerSets record this hash, so its input format must never change. Their names
+//! normally contain a different hash, which is [compatible with upstream](super::upstream_hash).
 
 use lws_api::disaggregatedset::Role;
 use lws_api::extensions::EXTENSIONS;
@@ -14,12 +14,14 @@ use super::{normalize, without_nulls};
 use crate::model::json::{CONTAINER_LISTS, list_at_mut};
 use crate::model::state::compute_domain::is_disabled;
 
-/// Fields of a role's spec that are updated in place, without a rollout, as the [`EXTENSIONS`] are.
+/// The fields of a role's spec that are updated in place, without a rollout. The [`EXTENSIONS`] are
+/// updated in place too.
 const IN_PLACE_FIELDS: [&str; 3] = ["replicas", "rolloutStrategy", "groupReplacementPolicy"];
 /// Fields of `leaderWorkerTemplate` that are updated in place.
 const IN_PLACE_TEMPLATE_FIELDS: [&str; 2] = ["maxGroupRestarts", "restartBackoff"];
 
-/// Returns the first 8 hex digits of the SHA-256 of the roles in the form of [`canonical_spec`].
+/// Returns the content hash of the roles: the first 8 hex digits of the SHA-256 of their [canonical
+/// form](canonical_spec).
 pub(crate) fn hash(roles: &[Role]) -> String {
     short_sha256(&serialize(roles))
 }
@@ -30,7 +32,7 @@ pub(super) fn short_sha256(text: &str) -> String {
     hex::encode(digest.get(..4).unwrap_or_default())
 }
 
-/// Returns whether two lists of roles yield the same pods. Their hashes can still differ, for
+/// Returns whether two lists of roles produce the same pods. Their hashes can still differ, for
 /// example if only one of them spells out `hostNetwork: false`.
 pub(crate) fn are_equivalent(roles: &[Role], others: &[Role]) -> bool {
     comparable(roles) == comparable(others)
@@ -84,7 +86,7 @@ pub(crate) fn canonical_spec(spec: &LeaderWorkerSetSpec) -> Value {
     canonical_json(serde_json::to_value(spec).unwrap_or_default())
 }
 
-/// Applies [`canonical_spec`] to a serialized spec.
+/// Like [`canonical_spec`], reduces a serialized spec to the fields whose change starts a rollout.
 pub(crate) fn canonical_json(spec: Value) -> Value {
     let mut spec = without_nulls(&spec);
     drop_generated_fields(&mut spec);
@@ -123,7 +125,8 @@ fn drop_creation_time(template: &mut Value) {
     }
 }
 
-/// Normalizes the values that the defaulting webhook rewrites in a child LeaderWorkerSet.
+/// Replaces alternative spellings of `restartPolicy` and `networkConfig`, so that a spec has the
+/// same hash before and after the defaulting webhook rewrites them.
 fn replace_aliases(spec: &mut Value) {
     if let Some(policy) = spec.pointer_mut("/leaderWorkerTemplate/restartPolicy")
         && policy == "Default"

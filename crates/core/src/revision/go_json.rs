@@ -1,6 +1,6 @@
-//! Writes JSON as Go does, byte for byte, after it has read a value into upstream's types.
+//! Encodes a value byte for byte as Go's `encoding/json` does with the upstream controller's types.
 //!
-//! Go writes the fields of a struct in the order of their declaration and the keys of a map sorted.
+//! Go writes the fields of a struct in the order of their declaration, and sorts the keys of a map.
 //! `xtask/tools/go-json` generates the table of fields, and the samples that the tests compare.
 
 use std::collections::BTreeMap;
@@ -14,7 +14,7 @@ use crate::model::Quantity;
 struct GoField {
     name: &'static str,
     go_type: &'static str,
-    /// The field's tag has `omitempty`.
+    /// Whether the field's tag has `omitempty`.
     omits_empty: bool,
 }
 
@@ -34,13 +34,15 @@ static STRUCTS: LazyLock<BTreeMap<&str, Vec<GoField>>> = LazyLock::new(|| {
     structs
 });
 
-/// Returns the text that Go writes for `value`, given a type of the table such as `[]Role`.
+/// Returns the JSON that Go writes for `value`. `go_type` is a type from `go_fields.txt`, such as
+/// `[]Role`.
 ///
-/// Returns `None` if Go would lose a part of the value or fail to read it, as with a pod field of a
+/// Returns `None` if Go would drop a part of the value or fail to read it, as with a pod field of a
 /// newer Kubernetes version.
 pub(super) fn encode(go_type: &str, value: &Value) -> Option<String> {
     let mut text = encode_value(go_type, value)?;
-    // Go escapes these for use in HTML. They can occur only within strings.
+    // Go escapes these characters for use in HTML. They occur only within strings, so a plain
+    // replacement is safe.
     for character in ['<', '>', '&', '\u{2028}', '\u{2029}'] {
         text = text.replace(character, &format!("\\u{:04x}", u32::from(character)));
     }

@@ -26,7 +26,7 @@ pub(crate) fn without_nulls(value: &Value) -> Value {
 /// For example, the containers `{name: a, resources: {}, tty: false, env: []}` and `{name: a}`
 /// become equal, and so do the limits `1Gi` and `1024Mi`. The result is only for comparisons, and
 /// need not be a valid template.
-pub(crate) fn normalize(data: &Value) -> Value {
+pub fn normalize(data: &Value) -> Value {
     normalize_in(data, "", TemplatePosition::Other)
 }
 
@@ -95,7 +95,8 @@ impl TemplatePosition {
         if value.is_null() || value.as_array().is_some_and(Vec::is_empty) {
             return true;
         }
-        // The keys are the user's, and a label with an empty value is still a label.
+        // In a map with user-defined keys, keep every entry. A label with an empty value is still a
+        // label.
         if self == Self::StringMap {
             return false;
         }
@@ -105,7 +106,8 @@ impl TemplatePosition {
         if is_pointer(parent, name) {
             return false;
         }
-        // A client omits the empty string, and the API server then fills in the default.
+        // An empty string equals the default, because a Go client omits it and the API server then
+        // fills in the default.
         if value == "" || default_of(parent, name).is_some_and(|default| value == default) {
             return true;
         }
@@ -131,8 +133,8 @@ impl TemplatePosition {
     }
 }
 
-/// Returns whether a field is a pointer in the Go types, so that its zero value is stored. An empty
-/// `storageClassName`, for example, opts out of the default class.
+/// Returns whether a field is a pointer in the Go types, so that its zero value differs from an
+/// absent field. For example, an empty `storageClassName` opts out of the default class.
 ///
 /// Only the fields that [`TemplatePosition::equals_absent`] would otherwise drop are listed.
 fn is_pointer(parent: &str, name: &str) -> bool {
@@ -149,7 +151,7 @@ fn is_pointer(parent: &str, name: &str) -> bool {
     }
 }
 
-/// The strings that are pointers wherever they occur.
+/// The string fields that are pointers in every Go type that has them.
 const POINTER_STRINGS: &[&str] = &[
     "fsGroupChangePolicy",
     "gmsaCredentialSpec",
@@ -178,7 +180,7 @@ const POINTER_STRINGS: &[&str] = &[
     "volumeMode",
 ];
 
-/// Returns the default that the CRD schema has for a string that is not a pointer.
+/// Returns the CRD schema's default for a string field that is not a pointer in Go.
 fn default_of(parent: &str, name: &str) -> Option<&'static str> {
     match (parent, name) {
         ("ports", "protocol") => Some("TCP"),
@@ -201,7 +203,7 @@ fn normalize_in(value: &Value, parent: &str, position: TemplatePosition) -> Valu
             .filter(|(name, field)| !position.equals_absent(parent, name, field))
             .map(|(name, field)| (name.clone(), field))
             .collect(),
-        // Items share the position of their list.
+        // Normalize each item by the rules for the field that contains the list.
         Value::Array(items) => items
             .iter()
             .map(|item| normalize_in(item, parent, position))

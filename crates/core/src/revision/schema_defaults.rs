@@ -13,7 +13,7 @@ const ROLE_SPEC: &str = "/spec/versions/0/schema/openAPIV3Schema/properties/spec
 const QUANTITY_PATTERN: &str = r"^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)";
 
 static ROLE_DEFAULTS: LazyLock<SchemaDefaults> = LazyLock::new(|| {
-    // The schemas are compiled in, and a test checks that they parse.
+    // This cannot fail: the schemas are compiled in, and a test checks that they parse.
     let crds = lws_api::crd::all().unwrap_or_default();
     let schema = crds
         .iter()
@@ -22,13 +22,14 @@ static ROLE_DEFAULTS: LazyLock<SchemaDefaults> = LazyLock::new(|| {
     schema.flatten().unwrap_or_default()
 });
 
-/// A schema node. Subtrees without defaults or quantities are omitted.
+/// The defaults and quantity fields in one node of the CRD schema. Subtrees that have neither are
+/// omitted.
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct SchemaDefaults {
     default: Option<Value>,
     is_quantity: bool,
     fields: BTreeMap<String, SchemaDefaults>,
-    /// Elements of a list, or values of a map.
+    /// The schema of a list's items, or of a map's values.
     elements: Option<Box<SchemaDefaults>>,
 }
 
@@ -75,7 +76,7 @@ impl SchemaDefaults {
                 }
             }
         }
-        // No map in the schema has values with defaults.
+        // Only lists need this step, because no map in the schema has values with defaults.
         if let (Some(items), Some(defaults)) = (value.as_array_mut(), &self.elements) {
             for item in items {
                 defaults.apply(item);

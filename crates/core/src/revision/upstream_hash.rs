@@ -1,7 +1,8 @@
 //! The name that upstream (the Go controller) gives to a revision of a DisaggregatedSet.
 //!
-//! Upstream replaces every child that has another name, and programs that use its library look for
-//! the children by this one. The hash only names a revision. [`super::ds_hash`] identifies it.
+//! lws must use the same name. Upstream replaces every child LeaderWorkerSet that is named
+//! differently, and programs that use its library find the children by this name. To identify a
+//! revision, lws uses [`super::ds_hash`] instead.
 
 use lws_api::disaggregatedset::Role;
 use lws_api::extensions::EXTENSIONS;
@@ -16,8 +17,9 @@ use crate::model::state::compute_domain;
 /// Returns upstream's `v2` revision hash of the roles of `ds`: the first 8 hex digits of the
 /// SHA-256 of Go's JSON encoding.
 ///
-/// Returns `None` if a role has something that upstream's types cannot hold, such as a pod field of
-/// a newer Kubernetes version. Extensions do not count, because they are no part of a revision.
+/// Returns `None` if upstream's types cannot represent a role, for example because it has a pod
+/// field of a newer Kubernetes version. The extension fields of lws are ignored, because they are
+/// not part of a revision.
 pub fn upstream_hash(ds: &Ds) -> Option<String> {
     Some(short_sha256(&serialize(ds)?))
 }
@@ -32,8 +34,8 @@ fn serialize(ds: &Ds) -> Option<String> {
     go_json::encode("[]Role", &Value::Array(roles))
 }
 
-/// Returns the labels and annotations of a role. As for upstream, they include the set's request
-/// for slice domains, which a [`Ds`] has copied to its roles.
+/// Returns the labels and annotations of a role. As in upstream, they include the set's
+/// `auto-compute-domain` annotation, which [`Ds`] has copied to the role.
 fn metadata(role: &Role) -> Value {
     let metadata = role.unpack_metadata();
     let mut annotations = metadata.annotations.unwrap_or_default();
@@ -41,8 +43,8 @@ fn metadata(role: &Role) -> Value {
     json!({"labels": metadata.labels, "annotations": annotations})
 }
 
-/// Returns the fields of a role's spec that upstream hashes. It reads them from the API server, so
-/// they have their defaults.
+/// Returns the fields of a role's spec that upstream hashes. Defaults are filled in, because
+/// upstream reads the spec from the API server.
 fn spec(role: &Role) -> Value {
     let mut spec = without_nulls(&json!(role.spec));
     SchemaDefaults::for_role().apply(&mut spec);

@@ -1,7 +1,7 @@
 //! Connects the cache, the work queues and the controllers.
 //!
-//! A cache change yields [`Triggers`]. A key is reconciled once the cache
-//! contains the writes of its previous reconcile, which [`Expectations`] tracks.
+//! Each change to the cache returns the keys to enqueue ([`Triggers`]). A key is reconciled once
+//! the cache contains the writes of its previous reconcile, which [`Expectations`] tracks.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,7 +29,8 @@ pub enum Controller {
     Group,
     /// The controller of DisaggregatedSets.
     DisaggregatedSet,
-    /// The controller of `capacityPolicy`. A key has a namespace and no name.
+    /// The controller of `capacityPolicy`. It reconciles a whole namespace, so its keys have no
+    /// name.
     Capacity,
     /// The controller of ComputeDomains.
     ComputeDomain,
@@ -56,7 +57,8 @@ impl Controller {
         }
     }
 
-    /// Does the part of [`Runtime::observe`] that needs only the cache, and can be slow.
+    /// Takes a snapshot of `key` from the cache. This is the slow part of [`Runtime::observe`], and
+    /// needs no access to the runtime.
     pub fn observe(self, key: &ObjectKey, cache: &Cache) -> Option<Observed> {
         Some(Observed(match self {
             Self::LeaderWorkerSet => {
@@ -79,8 +81,9 @@ impl Controller {
 pub struct Config {
     /// The controllers to run, each with its maximum number of concurrent reconciles.
     pub concurrency: Vec<(Controller, usize)>,
-    /// The minimum time between two reconciles of one LeaderWorkerSet or namespace. Every group
-    /// triggers a reconcile whose cost grows with the number of groups, so bursts are coalesced.
+    /// The minimum time between two reconciles of one LeaderWorkerSet or namespace. This coalesces
+    /// bursts, because every group triggers such a reconcile, and its cost grows with the number of
+    /// groups.
     pub cooldown: Duration,
     /// The interval, ±20%, after which a key is reconciled without a trigger.
     pub resync_period: Option<Duration>,
@@ -130,7 +133,8 @@ fn set_state<T>(states: &mut ObjectState<T>, meta: &Meta, state: Option<T>) {
 /// [`Reconcile`](super::Reconcile), and calls [`done`](Self::done).
 #[derive(Clone, Debug)]
 pub struct Runtime {
-    /// Copied before a change if a reader still [shares](Self::share_cache) it.
+    /// The cache. It is copied before a change if a reader still [holds a
+    /// reference](Self::share_cache).
     cache: Arc<Cache>,
     queues: BTreeMap<Controller, ControllerQueue>,
     cooldown: Duration,
@@ -139,13 +143,15 @@ pub struct Runtime {
     is_leading: bool,
     /// The last server-side apply of each leader StatefulSet or Deployment, to skip no-op applies.
     applied: ObjectState<Applied>,
-    /// The leader templates of each LeaderWorkerSet that need no further write.
+    /// The hashes of each LeaderWorkerSet's leader templates that are known to need no further
+    /// write.
     settled_templates: ObjectState<TemplateHashes>,
-    /// The failed write that each LeaderWorkerSet reports, so that retries do not reword it.
+    /// The failed write that each LeaderWorkerSet's status reports. It is kept so that retries do
+    /// not change the message.
     reported_writes: ObjectState<ReportedWrite>,
     /// The LeaderWorkerSets that each DisaggregatedSet ignores and has reported in an event.
     ignored_children: ObjectState<Vec<Arc<str>>>,
-    /// The changes to the sub-roles of each DisaggregatedSet that are not applied yet.
+    /// The pending scaling changes of each DisaggregatedSet's sub-roles, which wait for a delay.
     scale_delays: ObjectState<ScaleDelays>,
 }
 
@@ -181,12 +187,14 @@ impl Runtime {
         &self.cache
     }
 
-    /// Returns the cache as it is now, for a reader that must not hold up later changes.
+    /// Returns an immutable snapshot of the cache, so that a slow reader does not block later
+    /// changes.
     pub fn share_cache(&self) -> Arc<Cache> {
         self.cache.clone()
     }
 
-    /// Returns whether a change would have to copy the cache.
+    /// Returns whether a reader still holds a snapshot of the cache, so that the next change would
+    /// copy it.
     pub fn is_cache_shared(&self) -> bool {
         Arc::strong_count(&self.cache) > 1
     }
@@ -303,7 +311,8 @@ impl Runtime {
             ),
         ] {
             if let Some(state) = self.queues.get_mut(&controller) {
-                // A new spec may fix the error, so it does not inherit the backoff.
+                // Reset the retry backoff when the spec changes, because the new spec may fix the
+                // error.
                 for key in &changed_specs {
                     state.queue.forget(key);
                 }
@@ -333,7 +342,7 @@ impl Runtime {
         Some(self.add_state(controller.observe(key, &self.cache)?))
     }
 
-    /// Adds the state that the previous reconcile of the object has left.
+    /// Adds to a snapshot the in-memory state that the previous reconcile of the same object saved.
     pub fn add_state(&self, mut observed: Observed) -> Observed {
         match &mut observed.0 {
             Snapshot::LeaderWorkerSet(snapshot) => {
@@ -379,7 +388,8 @@ impl Runtime {
                 expectations.remove(key);
                 queue.remove(key);
             }
-            // The retry is equivalent to a restart of the manager, which every plan must survive.
+            // Drop the expectations. The retry then behaves like a restart of the manager, which
+            // every plan must tolerate.
             ReconcileOutcome::Panicked => expectations.remove(key),
             ReconcileOutcome::Completed(completed) => {
                 if expectations.record(key, completed.written.clone(), now) {

@@ -1,12 +1,12 @@
-//! The text of errors, for the manager's log and the plugin's output.
+//! Formats errors for the manager's log and the kubectl plugin's output.
 
 use std::error::Error;
 use std::iter::successors;
 
 use kube::core::Status;
 
-/// Formats an error and its sources on one line, without repetitions. Of a response from the API
-/// server, it keeps only the message.
+/// Formats an error and its sources on one line, without repetitions. An error response from the
+/// API server is reduced to its message.
 pub fn error_chain(error: &(dyn Error + 'static)) -> String {
     let mut text = error.to_string();
     for cause in successors(error.source(), |&it| it.source()) {
@@ -15,7 +15,8 @@ pub fn error_chain(error: &(dyn Error + 'static)) -> String {
             text = format!("{text}: {cause}");
         }
     }
-    // kube's errors name their variant, and append a debug dump of the response.
+    // Remove the variant name and the debug dump of the response that the `kube` crate adds to its
+    // errors.
     // Test: `api_error_shows_only_its_message`.
     match api_status(error) {
         Some(status) if !status.message.is_empty() => {
@@ -35,7 +36,7 @@ pub fn api_status<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a Status> {
 /// Returns a function that describes a request to `url` that got no response.
 pub fn with_address(url: String) -> impl Fn(Box<dyn Error + Send + Sync>) -> String + Clone {
     move |error| {
-        // A URL can contain a password.
+        // Drop the user information, because it can contain a password.
         let address = url.rsplit('@').next().unwrap_or_default();
         let cause = error_chain(error.as_ref());
         format!("cannot reach the API server at {address}: {cause}")

@@ -13,10 +13,10 @@ use crate::plan::outcome::{Expectation, Written};
 
 /// Time after which an unobserved write causes a relist.
 const RELIST_AFTER: Duration = Duration::from_secs(30);
-/// Maximum time that a conflict blocks a key.
+/// The maximum time that a key waits for the cache to update after a write conflict.
 const CONFLICT_WAIT: Duration = Duration::from_secs(1);
 
-/// The state of a key's expectations.
+/// Whether the cache has observed the writes of a key's previous reconcile.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ExpectationState {
     /// The cache has observed all writes of the key.
@@ -55,7 +55,8 @@ impl PendingWrite {
             return true;
         }
         match self.written.expectation {
-            // A conflict wrote nothing, so at worst an early retry conflicts again.
+            // After a conflict, stop waiting at the deadline. Nothing was written, so at worst the
+            // retry conflicts again.
             Expectation::NotVersion(_) => now >= self.deadline(),
             Expectation::Version(_) | Expectation::Deleted => false,
         }
@@ -84,7 +85,8 @@ pub struct Expectations<K> {
     relist_requested: BTreeMap<Kind, Duration>,
     /// The start time of each LIST in progress.
     listing: BTreeMap<Kind, Duration>,
-    /// The running keys, with the kinds that were listed during their reconcile.
+    /// The keys that are being reconciled, each with the kinds that were relisted during that
+    /// reconcile.
     running: BTreeMap<K, BTreeSet<Kind>>,
 }
 
@@ -155,7 +157,8 @@ impl<K: Ord + Clone> Expectations<K> {
     }
 
     fn relist(&mut self, kind: Kind, now: Duration) -> ExpectationState {
-        // A stalled watch blocks many keys, and one LIST serves them all.
+        // Request at most one relist of a kind per interval. A stalled watch blocks many keys, and
+        // one LIST unblocks them all.
         if let Some(requested) = self.relist_requested.get(&kind) {
             let until = *requested + RELIST_AFTER;
             if now < until {
@@ -175,7 +178,7 @@ impl<K: Ord + Clone> Expectations<K> {
         for key in writers {
             let is_blocked = self.entries.get(&key).is_some_and(|entry| entry.blocked);
             let is_satisfied = self.prune(&key, |pending| cache.has_observed(&pending.written));
-            // A key that was never blocked has no reconcile waiting.
+            // Enqueue only keys that were blocked, because the others have no reconcile waiting.
             if is_blocked && is_satisfied {
                 unblocked.push(key);
             }
@@ -190,10 +193,10 @@ impl<K: Ord + Clone> Expectations<K> {
 
     /// Returns the keys to enqueue after the cache has applied a LIST.
     ///
-    /// The LIST satisfies every earlier write, whatever it contains. Every key with a pending write
-    /// of this kind is enqueued, because the written object may have been deleted without a watch
-    /// event. That includes writes recorded during the LIST, because their expiry is only checked
-    /// when the key is dequeued.
+    /// The LIST satisfies every write that preceded it, whatever it contains. Every key with a
+    /// pending write of this kind is enqueued, because the written object may have been deleted
+    /// without a watch event. This includes writes made during the LIST, because their timeout is
+    /// checked only when the key is dequeued.
     pub fn observe_list(&mut self, kind: Kind, cache: &Cache) -> Vec<K> {
         let Some(started) = self.listing.remove(&kind) else {
             return Vec::new();
@@ -295,12 +298,12 @@ mod tests {
 
     /// Expectations and their cache. The work queue keys `x` and `y` write the pods `a` and `b`.
     #[derive(Default)]
-    struct State {
+    struct ExpectationsFixture {
         expectations: Expectations<&'static str>,
         cache: Cache,
     }
 
-    impl State {
+    impl ExpectationsFixture {
         fn start(&mut self, key: &'static str, now: Duration) -> ExpectationState {
             self.expectations.try_start(&key, &self.cache, now)
         }
@@ -323,7 +326,7 @@ mod tests {
 
     #[test]
     fn key_waits_for_all_its_writes_without_blocking_others() {
-        let mut state = State::default();
+        let mut state = ExpectationsFixture::default();
         state.record("x", vec![version("a", "5"), version("b", "7")], ms(100));
         assert_eq!(state.start("y", ms(100)), Satisfied);
         assert_eq!(state.start("x", ms(100)), pending_until(30_100));
@@ -339,7 +342,7 @@ mod tests {
     /// The pod is created and deleted before a LIST, but the create response arrives after it.
     #[test]
     fn write_during_a_list_requeues_the_key() {
-        let mut state = State::default();
+        let mut state = ExpectationsFixture::default();
         assert_eq!(state.start("x", ms(0)), Satisfied);
         assert_eq!(state.start("y", ms(0)), Satisfied);
         state.expectations.list_started(Kind::Pod, ms(1));
@@ -352,7 +355,7 @@ mod tests {
 
     #[test]
     fn key_that_was_not_blocked_is_not_enqueued() {
-        let mut state = State::default();
+        let mut state = ExpectationsFixture::default();
         state.record("x", vec![version("a", "5")], ms(0));
         assert!(state.observe("a", "5").is_empty());
         assert!(state.expectations.entries.is_empty());
@@ -360,7 +363,7 @@ mod tests {
 
     #[test]
     fn write_observed_before_its_response_does_not_block() {
-        let mut state = State::default();
+        let mut state = ExpectationsFixture::default();
         state.observe("a", "6");
         state.record("x", vec![version("a", "5")], ms(0));
         assert_eq!(state.start("x", ms(0)), Satisfied);
@@ -368,7 +371,7 @@ mod tests {
 
     #[test]
     fn write_stays_observed_after_its_object_is_deleted() {
-        let mut state = State::default();
+        let mut state = ExpectationsFixture::default();
         state.record("x", vec![version("a", "5")], ms(0));
         state.observe("a", "5");
 
@@ -378,7 +381,7 @@ mod tests {
 
     #[test]
     fn deletion_supersedes_earlier_writes() {
-        let mut state = State::default();
+        let mut state = ExpectationsFixture::default();
         state.record(
             "x",
             vec![version("a", "5"), written("a", Expectation::Deleted)],
@@ -389,7 +392,7 @@ mod tests {
 
     #[test]
     fn conflict_blocks_for_at_most_one_second() {
-        let mut state = State::default();
+        let mut state = ExpectationsFixture::default();
         state.observe("a", "5");
         let conflict = || vec![written("a", Expectation::NotVersion("5".into()))];
         state.record("x", conflict(), ms(0));
@@ -402,7 +405,7 @@ mod tests {
 
     #[test]
     fn writes_that_stay_unobserved_too_long_share_one_relist() {
-        let mut state = State::default();
+        let mut state = ExpectationsFixture::default();
         state.record("x", vec![version("a", "5")], ms(0));
         state.record("y", vec![version("b", "5")], ms(0));
         let expired = |until| Expired {
@@ -418,7 +421,7 @@ mod tests {
 
     #[test]
     fn only_a_list_that_starts_after_a_write_counts_as_observing_it() {
-        let mut state = State::default();
+        let mut state = ExpectationsFixture::default();
         state.expectations.list_started(Kind::Pod, ms(0));
         state.record("x", vec![version("a", "5")], ms(1));
         state.start("x", ms(1));
@@ -436,7 +439,7 @@ mod tests {
     /// The pod is created and deleted before the LIST, so the cache does not change.
     #[test]
     fn list_enqueues_all_keys_with_unobserved_writes_of_its_kind() {
-        let mut state = State::default();
+        let mut state = ExpectationsFixture::default();
         state.record("x", vec![version("a", "5")], ms(0));
         state.record("late", vec![version("b", "6")], ms(2));
         state.expectations.list_started(Kind::Pod, ms(1));
@@ -446,7 +449,7 @@ mod tests {
 
     #[test]
     fn removed_keys_leave_no_state() {
-        let mut state = State::default();
+        let mut state = ExpectationsFixture::default();
         state.record("x", vec![version("a", "5")], ms(0));
         state.record("y", vec![version("a", "5")], ms(0));
         state.expectations.remove(&"x");

@@ -27,8 +27,8 @@ impl Namespaced for CorrelatedEvent {
 /// A queue that is FIFO within a namespace and fair between namespaces.
 ///
 /// The namespace with the fewest running items goes first, and ties alternate, so a backlog delays
-/// only its own namespace. A namespace with a running item may not start the last one that the
-/// limit allows, so its slow items cannot block the others, unless the limit is 1.
+/// only its own namespace. The last free slot is reserved for a namespace with no running item.
+/// Slow items in one namespace therefore cannot block the others, unless the limit is 1.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FairQueue<T> {
     concurrency: usize,
@@ -126,7 +126,7 @@ impl<T: Namespaced> FairQueue<T> {
             .min_by_key(|(_, running)| *running)?;
         match free {
             0 => None,
-            // The last item within the limit is reserved for a namespace that runs none.
+            // Reserve the last free slot for a namespace that has no running item.
             1 if running > 0 => None,
             _ => Some(position),
         }

@@ -28,10 +28,10 @@ pub struct Timings {
 /// An invalid combination of timings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TimingError {
-    /// The next holder could take over before this one gives up.
+    /// `leaseDuration` is too short: another replica could take over while the holder still leads.
     #[error("leaseDuration must be greater than renewDeadline")]
     LeaseTooShort,
-    /// A single failed renewal would end leadership.
+    /// `renewDeadline` is too short: a single failed renewal would end leadership.
     #[error("renewDeadline must be greater than retryPeriod*JitterFactor")]
     DeadlineTooShort,
     /// A duration is zero.
@@ -52,7 +52,7 @@ impl Timings {
         if lease_duration <= renew_deadline {
             return Err(TimingError::LeaseTooShort);
         }
-        // `JITTER_FACTOR` in integer arithmetic.
+        // Compare with `retry_period * JITTER_FACTOR`, in integer arithmetic.
         if renew_deadline.as_nanos() * 10 <= retry_period.as_nanos() * 12 {
             return Err(TimingError::DeadlineTooShort);
         }
@@ -83,7 +83,8 @@ pub struct Record {
     pub duration_seconds: Option<i32>,
     /// `acquireTime`: when the holder took over, by its own clock.
     pub acquired: Option<Timestamp>,
-    /// `renewTime`. It makes each renewal a change, and is never compared with a clock.
+    /// `renewTime`. It only ensures that each renewal changes the Lease, and is never compared with
+    /// a clock.
     pub renewed: Option<Timestamp>,
     /// `leaseTransitions`: how often the holder has changed.
     pub transitions: i32,
@@ -96,7 +97,7 @@ pub enum ElectionAction {
     Read,
     /// Write [`Elector::desired_record`], then call [`Elector::succeeded`] or [`Elector::failed`].
     Acquire,
-    /// Like [`Self::Acquire`], for the current leader.
+    /// Renew the Lease that this replica holds. The calls are the same as for [`Self::Acquire`].
     Renew,
     /// Wait until this time or the next watch event.
     Wait(Duration),
@@ -172,8 +173,8 @@ impl Elector {
         }
     }
 
-    /// Returns the next action. A leader's deadline comes first, because a renewal after it could
-    /// succeed although the [`Fence`] has already stopped its writes.
+    /// Returns the next action. A leader that has passed `renewDeadline` gets `Lost` even if a
+    /// renewal is due, because the [`Fence`] has already stopped its writes.
     pub fn decide(&self, now: Duration) -> ElectionAction {
         let (write_at, write, deadline) = match self.role {
             ElectorRole::Lost => return ElectionAction::Lost,
@@ -188,7 +189,8 @@ impl Elector {
                 None,
             ),
         };
-        // A write from a stale record would only conflict, so the Lease is read first.
+        // If the cached Lease is stale, read it before writing, because the write would only
+        // conflict.
         let write_at = if self.is_stale { None } else { Some(write_at) };
         let is_due = |at: Option<Duration>| at.is_some_and(|at| now >= at);
         if is_due(deadline) {
@@ -198,7 +200,8 @@ impl Elector {
         } else if is_due(self.read_at) {
             ElectionAction::Read
         } else {
-            // At least one is set: if `write_at` is not, a read is scheduled.
+            // At least one of these times is set, because a read is scheduled whenever `write_at`
+            // is `None`.
             let earliest = [deadline, write_at, self.read_at]
                 .into_iter()
                 .flatten()
@@ -264,7 +267,7 @@ impl Elector {
         }
     }
 
-    /// Records whether the watch is healthy. Without it, the Lease is polled.
+    /// Records whether the watch of the Lease is healthy. While it is not, the Lease is polled.
     pub fn watching(&mut self, is_watched: bool, now: Duration, random: f64) {
         if self.is_watched == is_watched {
             return;
@@ -298,7 +301,8 @@ impl Elector {
         self.write_at = sent + self.timings.retry;
     }
 
-    /// Schedules a retry after `retryPeriod`. After a conflict, the Lease is read first.
+    /// Handles a failed write by scheduling a retry after `retryPeriod`. After a conflict, the
+    /// Lease is read first.
     pub fn failed(&mut self, failure: LeaseWriteFailure, sent: Duration) {
         self.write_at = sent + self.timings.retry;
         if failure == LeaseWriteFailure::Conflict {
@@ -328,7 +332,7 @@ impl Elector {
         }
     }
 
-    /// Builds the record that acquires or renews the Lease.
+    /// Builds the Lease contents that acquire or renew it.
     pub fn desired_record(&self, now: Timestamp) -> Record {
         let old = self.observed.clone().unwrap_or_default();
         let is_holder = old.holder == self.identity;
@@ -347,7 +351,8 @@ impl Elector {
         }
     }
 
-    /// Builds the record that lets a standby take over immediately, if this replica leads.
+    /// Builds the Lease contents that release it, so that a standby can take over at once. Returns
+    /// `None` unless this replica leads.
     pub fn release(&self, now: Timestamp) -> Option<Record> {
         if !self.is_leader() {
             return None;

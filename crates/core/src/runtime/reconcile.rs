@@ -26,19 +26,20 @@ pub enum Snapshot {
     Group(Arc<group::GroupSnapshot>),
     /// A DisaggregatedSet and its children.
     DisaggregatedSet(Arc<disaggregatedset::DsSnapshot>),
-    /// The sets of a namespace that lack room or avoid nodes.
+    /// The sets of a namespace that lack capacity or avoid faulty nodes.
     Capacity(Arc<capacity::CapacitySnapshot>),
     /// A ComputeDomain and its users.
     ComputeDomain(Arc<DomainSnapshot>),
 }
 
-/// A [`Snapshot`] that lacks the parts for which the manager must first reserve memory.
+/// An incomplete [`Snapshot`]. The manager reserves memory for the reconcile before it calls
+/// [`into_snapshot`](Self::into_snapshot), which decodes the remaining parts.
 #[derive(Debug)]
 pub struct Observed(pub(super) Snapshot);
 
 impl Observed {
-    /// Estimates the memory of the largest set or template that the reconcile may unpack, in bytes.
-    /// The reconcile needs a small multiple of it.
+    /// Estimates the decoded size, in bytes, of the largest set or template that the reconcile may
+    /// decode. The reconcile needs a small multiple of this much memory.
     pub fn unpacked_bytes(&self) -> usize {
         let mut sizes = Vec::new();
         match &self.0 {
@@ -79,7 +80,7 @@ impl Observed {
         sizes.into_iter().max().unwrap_or_default()
     }
 
-    /// Completes the snapshot.
+    /// Completes the snapshot by computing the target revision of a DisaggregatedSet.
     pub fn into_snapshot(mut self) -> Snapshot {
         if let Snapshot::DisaggregatedSet(snapshot) = &mut self.0 {
             disaggregatedset::resolve_target(Arc::make_mut(snapshot));
@@ -103,7 +104,8 @@ pub enum Planned {
         Arc<disaggregatedset::DsSnapshot>,
         Box<disaggregatedset::DsPlan>,
     ),
-    /// A plan of a controller that keeps nothing in memory and has no status stage.
+    /// A plan of a controller that keeps no state between reconciles and has no separate status
+    /// phase.
     Stateless(Box<Plan>),
 }
 
@@ -137,11 +139,11 @@ pub struct Reconcile {
     pub executor: Executor,
     planned: Planned,
     planned_at: Timestamp,
-    /// The outcome of the first phase, once the second has started.
+    /// The outcome of executing the plan. It is set when the status phase starts.
     plan_outcome: Option<Outcome>,
     /// The last server-side apply of the leader StatefulSet or Deployment, if it is known.
     applied: Option<Applied>,
-    /// The leader templates that a write of this reconcile has settled.
+    /// The hashes of the leader templates that need no further write after this reconcile.
     settled_templates: Option<TemplateHashes>,
     /// The failed write that the status of a LeaderWorkerSet reports.
     reported_write: Option<ReportedWrite>,
@@ -150,7 +152,8 @@ pub struct Reconcile {
 impl Reconcile {
     /// Runs the planner of the snapshot's controller.
     pub fn new(snapshot: Snapshot, now: Timestamp) -> Self {
-        // A reconcile that is aborted before its status leaves the report as it is.
+        // Start with the failed write that the status already reports, so that it is kept if this
+        // reconcile aborts early.
         let reported_write = match &snapshot {
             Snapshot::LeaderWorkerSet(snapshot) => snapshot.reported_write.clone(),
             _ => None,
@@ -194,7 +197,7 @@ impl Reconcile {
         if let Some(request) = self.executor.next_request() {
             return NextAction::Send(request);
         }
-        // Only the two kinds of set have a status stage, and it runs once.
+        // Only LeaderWorkerSets and DisaggregatedSets have a status phase, and it runs once.
         if matches!(self.planned, Planned::Group(..) | Planned::Stateless(_))
             || self.plan_outcome.is_some()
         {
@@ -231,7 +234,7 @@ impl Reconcile {
         self.plan_outcome = Some(previous.finish());
     }
 
-    /// Combines the outcomes of both phases.
+    /// Ends the reconcile, and combines the outcomes of the plan and the status writes.
     pub fn finish(self, now: Timestamp) -> Completed {
         let plan = self.planned.plan();
         let outcomes: Vec<_> = self
@@ -270,8 +273,8 @@ pub struct Completed {
     pub events: Vec<Event>,
     /// The writes that the cache must observe before the key is reconciled again.
     pub written: Vec<Written>,
-    /// Whether every step succeeded. Only then does the cache discard the
-    /// [tombstones](crate::cache::Tombstone) of a group.
+    /// Whether every step succeeded. Only then does the cache forget the group's [deleted
+    /// pods](crate::cache::Tombstone).
     pub all_steps_succeeded: bool,
     pub(super) planned: Planned,
     pub(super) applied: Option<Applied>,

@@ -22,10 +22,10 @@ use crate::plan::outcome::{ErrorKind, Outcome};
 const BASE_DELAY: Duration = Duration::from_millis(5);
 /// Initial delay after a rejected request, which is unlikely to succeed until something changes.
 const BASE_DELAY_REJECTED: Duration = Duration::from_secs(30);
-/// Maximum delay of a backoff or a `Retry-After`. No watch reports the end of a webhook's outage,
-/// so a group that is down can wait this long beyond it.
+/// Maximum delay of a backoff or a `Retry-After`. It is short because no watch event reports that a
+/// failing webhook has recovered, so a group can stay down this much longer.
 const MAX_DELAY: Duration = Duration::from_secs(60);
-/// Delay while an object of another owner has a required name.
+/// Retry delay while an object with another owner has a name that the reconcile needs.
 const NAME_TAKEN_DELAY: Duration = Duration::from_secs(30);
 /// Delay after a 429 response without `Retry-After`.
 const THROTTLED_DELAY: Duration = Duration::from_secs(1);
@@ -140,7 +140,8 @@ struct KeyState {
     phase: KeyPhase,
     /// The deadline of the key's timer.
     due: Option<Duration>,
-    /// The kind of error of the last reconcile, and the time since which all have had it.
+    /// The kind of error that the last reconcile had, and since when every reconcile has had that
+    /// kind.
     failing: Option<(ErrorKind, Duration)>,
     cooldown: Option<Cooldown>,
 }
@@ -173,7 +174,8 @@ impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
         }
     }
 
-    /// Marks `key` as ready, after its current reconcile and cooldown if it has any.
+    /// Marks `key` as ready to be reconciled. If the key is running or in its cooldown, it becomes
+    /// ready afterward.
     pub fn add(&mut self, key: K, now: Duration) {
         let mut entry = self.entry(&key);
         match (&mut entry.phase, &mut entry.cooldown) {
@@ -374,12 +376,12 @@ impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
     }
 }
 
-/// Returns the delay before a request that has been `failing_for` some time is retried.
+/// Returns the delay before retrying a request that has been failing for `failing_for`.
 ///
-/// If nothing says when a retry can succeed, it waits for as long as the error has lasted, plus an
-/// initial delay: 5 ms, 10 ms, 20 ms and so on after a server error. Attempts are not counted, so a
-/// burst of triggers causes no long delay. A terminating namespace is not retried, because its
-/// objects are about to be deleted.
+/// For most errors, the delay is an initial value plus `failing_for`. After a server error, that
+/// gives 5 ms, 10 ms, 20 ms and so on. Attempts are not counted, so a burst of triggers does not
+/// cause a long delay. A request in a terminating namespace is not retried, because its objects are
+/// about to be deleted.
 fn retry_delay(
     kind: ErrorKind,
     requested: Option<Duration>,

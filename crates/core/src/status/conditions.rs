@@ -10,6 +10,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
+pub use crate::model::{QUOTA_EXCEEDED, REPLICA_FAILURE, SURGE_EVICTION};
 use crate::plan::events::correlator::truncate;
 use crate::plan::events::{Action, Event, Reference};
 
@@ -29,30 +30,24 @@ pub const STALLED: &str = "Stalled";
 pub const PAUSED: &str = "Paused";
 /// The reason of [`PAUSED`].
 pub const ROLLOUT_PAUSED: &str = "RolloutPaused";
-/// A child object cannot be created or updated.
-pub const REPLICA_FAILURE: &str = "ReplicaFailure";
 /// The reason of [`REPLICA_FAILURE`] if an object cannot be created.
 pub const FAILED_CREATE: &str = "FailedCreate";
-/// A ResourceQuota rejects a pod or another child object. [`REPLICA_FAILURE`] is then true as well,
-/// but its transition time may be that of an earlier failure.
-pub const QUOTA_EXCEEDED: &str = "QuotaExceeded";
 /// Pods are on nodes that are not ready.
 pub const NODE_LOST: &str = "NodeLost";
 /// A pod is [stuck](crate::cache::Cache::stuck_at) for another reason than a lost node.
 pub const PODS_STUCK: &str = "PodsStuck";
 /// The reason of [`PODS_STUCK`] if an Ordinal group needs the name of that pod.
 pub const REPLACEMENT_BLOCKED: &str = "ReplacementBlocked";
-/// A pod cannot start, or groups keep crashing. The reason is the state that this leads to.
+/// A pod cannot start, or groups keep crashing. The reason names the cause, such as `CrashLoop`.
 pub const PODS_FAILING: &str = "PodsFailing";
-/// The reason of [`RECONCILING`] while only its workers keep a leader unready.
+/// The reason of [`RECONCILING`] while a leader is unready only because its workers are.
 pub const WORKERS_NOT_READY: &str = "WorkersNotReady";
-/// The reason of `Reconciling` while a pod waits for a foreign gate, sandbox or init container.
+/// The reason of `Reconciling` while a pod waits for another program's scheduling gate, for its
+/// sandbox, or for an init container.
 pub const PODS_WAITING: &str = "PodsWaiting";
 /// Groups have exceeded `unreadyDeadlineSeconds`, and wait in a queue to be recreated.
 pub const RECREATION_DELAYED: &str = "RecreationDelayed";
-/// An eviction waits for a spare group, or the set has yet to return to its size afterwards.
-pub const SURGE_EVICTION: &str = "SurgeEviction";
-/// The reason of [`RECONCILING`] while a rollout waits for a move before it begins.
+/// The reason of [`RECONCILING`] while the start of a rollout waits for a surge eviction.
 pub const WAITING_FOR_SURGE_EVICTION: &str = "WaitingForSurgeEviction";
 /// The reason of [`PROGRESSING`] while the scheduler cannot place a pod.
 pub const UNSCHEDULABLE: &str = "GroupUnschedulable";
@@ -75,21 +70,19 @@ impl ConditionDetail {
         Self { reason, message }
     }
 
-    /// Creates the detail of [`PAUSED`].
     pub(crate) fn paused() -> Self {
         let message = "No further group is updated until the rollout is resumed";
         Self::new(ROLLOUT_PAUSED, message)
     }
 
-    /// Creates the detail with the reason [`WAITING_FOR_SURGE_EVICTION`].
     pub(crate) fn waiting_for_surge_eviction() -> Self {
         let message = "The rollout waits until a group has moved to other nodes for an eviction";
         Self::new(WAITING_FOR_SURGE_EVICTION, message)
     }
 }
 
-/// Returns the end of a message that names the first few unready groups by their `leaders`. It is
-/// empty if there is none.
+/// Returns a message suffix that lists the first few unready `leaders`, or an empty string if there
+/// are none.
 pub(crate) fn waiting_for(leaders: &[Arc<str>]) -> String {
     if leaders.is_empty() {
         return String::new();
@@ -115,8 +108,8 @@ pub fn find_true<'a>(conditions: &'a [Condition], kind: &str) -> Option<&'a Cond
     find(conditions, kind).filter(|condition| condition.status == "True")
 }
 
-/// Returns the condition of type `kind` if it is true in `new`, unless it is true with the same
-/// message in `stored`. The caller emits an event for it once the new status is written.
+/// Returns the condition of type `kind` if it has become true, or its message has changed, between
+/// `stored` and `new`. The caller emits an event for it after writing the status.
 pub(crate) fn find_changed<'a>(
     stored: &[Condition],
     new: &'a [Condition],
@@ -126,8 +119,8 @@ pub(crate) fn find_changed<'a>(
     find_true(new, kind).filter(|condition| Some(&condition.message) != stored_message)
 }
 
-/// Returns the [`AVAILABLE`] condition of a set that has been available. Until then, its status is
-/// `Unknown`, or it is absent as in upstream.
+/// Returns the [`AVAILABLE`] condition, or `None` if the set has never been available. Before a set
+/// is first available, the condition is `Unknown` or absent.
 pub(crate) fn availability(conditions: &[Condition]) -> Option<&Condition> {
     find(conditions, AVAILABLE).filter(|condition| condition.status != "Unknown")
 }
@@ -139,12 +132,12 @@ pub(crate) fn has_been_available(conditions: &[Condition]) -> bool {
 
 /// The reason of [`PODS_FAILING`] for a revision whose groups run, but do not become ready.
 pub(crate) const NOT_READY_IN_TIME: &str = "NotReadyInTime";
-/// The remedy for an old revision that began to fail after the new template was applied.
+/// The advice to the user if the old revision began to fail after the new template was applied.
 pub(crate) const RESTART_TO_REPLACE: &str = "The old revision began to fail after the new template \
-    was applied; if that template is its fix, run `kubectl lws rollout restart`";
+    was applied; if that template repairs it, run `kubectl lws rollout restart`";
 
-/// Returns the event for a set whose rollout begins to wait for a move. `stored` are its conditions
-/// before the status update, and `conditions` those after it.
+/// Returns an event if the set's rollout has just begun to wait for a surge eviction. `stored` and
+/// `conditions` are the set's conditions before and after the status update.
 pub(crate) fn surge_eviction_wait_event(
     set: impl Into<Reference>,
     stored: &[Condition],
@@ -181,8 +174,8 @@ pub fn set_or_remove(
     }
 }
 
-/// Sets the condition of type `kind`. Returns whether its status, reason or message is new, so that
-/// the caller emits an event once and not in every reconcile. A new generation alone is no news.
+/// Sets the condition of type `kind`. Returns whether its status, reason or message has changed, so
+/// that the caller emits an event only once. A change of the generation alone does not count.
 pub fn announce(
     conditions: &mut Vec<Condition>,
     kind: &str,

@@ -48,7 +48,8 @@ pub fn obsolete<'a>(
     unused.into_iter().skip(kept).rev().collect()
 }
 
-/// Builds the deletion of an [`obsolete`] revision, unless it changed since it was read.
+/// Builds the step that deletes `revision`. The deletion fails if the revision has changed since it
+/// was read.
 pub fn delete(revision: &Revision) -> Step {
     let intent = Intent::delete_unchanged(Kind::ControllerRevision, &revision.meta);
     Step::new(Reason::RevisionObsolete, intent)

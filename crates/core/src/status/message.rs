@@ -3,17 +3,17 @@
 
 use crate::model::{Kind, SCHEDULER_REPORT};
 
-/// The most [`sentences`] of a message.
+/// The maximum number of sentences in the message of a condition.
 pub const MAX_SENTENCES: usize = 3;
 
-/// Counts the sentences of a message, except for the one that has the scheduler's answer.
+/// Counts the sentences of a message, except for the sentence that quotes the scheduler.
 pub fn sentences(message: &str) -> usize {
     let answers = [SCHEDULER_REPORT, "The scheduler gives no reason"];
     let is_own = |text: &&str| !answers.iter().any(|start| text.starts_with(start));
     message.split(". ").filter(is_own).count()
 }
 
-/// Returns the last sentence of a message if it is advice that has a condition.
+/// Returns the last sentence of a message if it starts with "If", which marks conditional advice.
 pub fn conditional_remedy(message: &str) -> Option<&str> {
     let (_, last) = message.rsplit_once(". ")?;
     last.starts_with("If ").then_some(last)
@@ -24,20 +24,22 @@ pub(crate) fn max_unavailable_advice(unit: &str, value: u64) -> String {
     format!("maxUnavailable of {unit} to {value}")
 }
 
-/// Returns the value of the [`max_unavailable_advice`] for `unit`, if `message` contains one.
+/// Returns the `maxUnavailable` that `message` recommends for the role or sub-role `unit`, if any.
 pub(crate) fn advised_max_unavailable(message: &str, unit: &str) -> Option<u64> {
     let (_, rest) = message.split_once(&format!("maxUnavailable of {unit} to "))?;
     rest.split([' ', ',', '.']).next()?.parse().ok()
 }
 
-/// Returns whether the `message` of a LeaderWorkerSet advises a `maxUnavailable` above 0.
+/// Returns whether the condition `message` of a LeaderWorkerSet recommends a `maxUnavailable` above
+/// 0.
 // Test: `remedies_for_a_surge_are_recognized_as_advice`.
 pub(crate) fn advises_rollout_in_place(message: &str) -> bool {
     message.contains("maxUnavailable to at least 1")
         || message.contains("maxUnavailable of at least 1")
 }
 
-/// Appends a `detail` that is also reported elsewhere, unless the message would get too long.
+/// Appends `detail` to `message`, unless the result would exceed [`MAX_SENTENCES`]. Pass only a
+/// detail that is also reported elsewhere.
 pub(crate) fn with_detail(message: &str, detail: &str) -> String {
     if sentences(message) + sentences(detail) > MAX_SENTENCES {
         return message.to_owned();
@@ -45,7 +47,8 @@ pub(crate) fn with_detail(message: &str, detail: &str) -> String {
     format!("{message}. {detail}")
 }
 
-/// Puts a short `effect` before its `cause`. It becomes part of the first sentence of a long cause.
+/// Joins a short `effect` and its `cause` into one message. If `cause` already has
+/// [`MAX_SENTENCES`], `effect` becomes part of its first sentence.
 pub(crate) fn with_effect(effect: &str, cause: &str) -> String {
     if sentences(cause) < MAX_SENTENCES {
         return format!("{effect}. {cause}");

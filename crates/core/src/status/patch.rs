@@ -55,7 +55,7 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
         ever_available_revisions,
         failing_revisions,
         unreplaced_groups,
-        // The capacity controller writes these.
+        // Leave these fields out of the patch, because the capacity controller writes them.
         node_failures: _,
         avoided_nodes: _,
         reclaims: _,
@@ -107,7 +107,7 @@ pub(crate) fn ds_status_patch(status: &DisaggregatedSetStatus) -> Value {
         conditions,
         rollout_progress,
         dry_run_failure,
-        // The capacity controller writes these.
+        // Leave these fields out of the patch, because the capacity controller writes them.
         node_failures: _,
         avoided_nodes: _,
     } = status;
@@ -183,10 +183,10 @@ pub(crate) fn reclaims_patch(reclaims: Option<&ReclaimStatus>) -> Value {
     status_patch(json!({"reclaims": reclaims}))
 }
 
-/// Builds the write that merges `status` into the set that keeps a log of node failures.
+/// Builds the write that merges `status` into the set that stores the node failures of `log`.
 ///
-/// Group reconciles and the capacity controller both add failures. Each failure has its own key, so
-/// the write needs no resourceVersion, and a repeated one counts once.
+/// The group controller and the capacity controller both add failures. Each failure has its own map
+/// key, so the write needs no resourceVersion, and a repeated write adds nothing.
 pub(crate) fn patch_failure_log(log: &FailureLog, status: Value) -> Intent {
     let same_object = Precondition {
         uid: log.uid.clone(),

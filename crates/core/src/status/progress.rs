@@ -1,11 +1,11 @@
 //! Measures `progressDeadlineSeconds` for LeaderWorkerSets and DisaggregatedSets.
 //!
 //! The status records the furthest point that a rollout has reached, and when. Only getting beyond
-//! that point is progress. Comparing with the previous status, as a Deployment does, would let a
-//! group that repeatedly becomes ready and crashes postpone the deadline indefinitely.
+//! that point is progress. A Deployment compares with the previous status instead, which would let
+//! a group that keeps becoming ready and crashing postpone the deadline forever.
 //!
-//! So would an autoscaler, if creating and removing groups always counted. After the set was
-//! scaled, the next progress has to be an updated group that becomes ready or available.
+//! An autoscaler could postpone the deadline too, by creating and removing groups. So after the set
+//! was scaled, only an updated group that becomes ready or available counts as progress.
 
 use std::time::Duration;
 
@@ -39,9 +39,11 @@ pub struct ObservedRollout {
 }
 
 impl ObservedRollout {
-    /// Returns the next `status.rolloutProgress`, or `None` without a deadline (in seconds).
+    /// Returns the next `status.rolloutProgress`, or `None` if the set has no `deadline` (in
+    /// seconds).
     ///
-    /// As for a Deployment, scaling and failures after a complete rollout have no deadline.
+    /// As for a Deployment, the deadline does not apply to scaling or failures after a rollout has
+    /// completed.
     pub fn track(
         &self,
         stored: Option<&RolloutProgress>,
@@ -76,7 +78,8 @@ impl ObservedRollout {
         })
     }
 
-    /// Merges the record of this observation, `current`, into that of the furthest point, `best`.
+    /// Returns the progress to store, given the furthest point so far (`best`) and the `current`
+    /// observation. `lastProgressTime` advances only if `current` is beyond `best`.
     fn compare(&self, best: &RolloutProgress, current: RolloutProgress) -> RolloutProgress {
         let is_resized = best.replicas != current.replicas;
         let is_scaled = best.scaled || is_resized;
@@ -88,14 +91,15 @@ impl ObservedRollout {
         let ready = best.ready.max(current.ready);
         if has_progressed {
             return RolloutProgress {
-                // The groups of a new size have yet to be created or removed.
+                // If `replicas` has just changed, the groups that will be created or removed for it
+                // must not count as progress.
                 scaled: is_resized,
                 ready,
                 ..current
             };
         }
-        // A scale-down can remove available groups. The replacement of the next old group is
-        // progress even if it does not restore their number.
+        // After scaling, reset the best count of available groups, because a scale-down can lower
+        // it. Replacing the next old group then counts as progress, even below the earlier count.
         let available = if is_scaled && self.outdated > 0 {
             current.available
         } else {
@@ -111,8 +115,8 @@ impl ObservedRollout {
         }
     }
 
-    /// Returns the *score*, which rises with each stage that the replacement of a group passes: its
-    /// removal, and its replacement being created, ready and available.
+    /// Returns a number that rises as the rollout progresses. It rises by 1 when an old group is
+    /// removed, and when a new group is created, becomes ready or becomes available.
     fn score(&self) -> i64 {
         i64::from(self.updated) + i64::from(self.ready) + i64::from(self.available)
             - i64::from(self.outdated)
@@ -125,7 +129,7 @@ fn expires_at(progress: Option<&RolloutProgress>, deadline: Option<i32>) -> Opti
     since.checked_add(deadline).ok()
 }
 
-/// Returns the requeue delay for a deadline that has not passed yet.
+/// Returns the time until the progress deadline, or `None` if there is none or it has passed.
 pub fn time_left(
     progress: Option<&RolloutProgress>,
     deadline: Option<i32>,

@@ -1,7 +1,7 @@
-//! The *state* of a set: the one word that the `STATUS` column of `kubectl get` and the plugin
-//! show, and the reason of `Available` unless that is true.
+//! Computes `status.state`, the one word that `kubectl get` and the plugin show in the `STATUS`
+//! column. While `Available` is not true, the same word is that condition's reason.
 //!
-//! It is derived from the rest of the status, and no controller reads it back.
+//! The state is derived from the rest of the status, and no controller reads it back.
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -16,7 +16,8 @@ use super::message::{with_detail, with_effect};
 use super::progress::DEADLINE_EXCEEDED;
 use crate::model::{Cause, ContainerFault};
 
-/// The most urgent fact about a set. `docs/reference/events.md` explains each to users.
+/// A value of `status.state`, which names the most urgent fact about a set.
+/// `docs/reference/events.md` explains each value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, EnumString, IntoStaticStr)]
 pub(crate) enum SetState {
     Stalled,
@@ -27,7 +28,8 @@ pub(crate) enum SetState {
     PodsStuck,
     Unschedulable,
     ReplicaFailure,
-    /// The set has been available, and can answer no request. It is stalled, or no cause is known.
+    /// The set was available before, but can now answer no request. Used if the set is stalled, or
+    /// if no more specific cause is known.
     NotServing,
     SurgeEviction,
     Paused,
@@ -54,43 +56,53 @@ impl From<&Cause> for SetState {
     }
 }
 
-/// The facts that the two kinds of set report differently.
+/// The inputs for `status.state` that LeaderWorkerSets and DisaggregatedSets each compute in their
+/// own way.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct SetFacts<'a> {
-    /// The spec asks for no group.
+    /// Whether the spec asks for 0 groups.
     pub is_scaled_to_zero: bool,
-    /// A request can be answered: by one ready group, or by one of each role of a revision.
+    /// Whether the set can answer requests: it has a ready group, or one for each role of a
+    /// revision.
     pub is_serving: bool,
-    /// The set has been available only while it had no replicas.
+    /// Whether the set has so far been `Available` only while it had 0 replicas.
     pub is_first_start: bool,
-    /// A rollout has begun and has not ended.
+    /// Whether a rollout is in progress.
     pub is_rolling_out: bool,
-    /// The set is available only because a spare serves in place of a group, and that group holds
-    /// something up: it is failing, so the move cannot end, or another eviction waits for it.
+    /// Whether the set is available only because a surge group stands in for an evicted group,
+    /// whose replacement is failing or delays another eviction.
     pub awaits_returning_group: bool,
-    /// The state and the message of a DisaggregatedSet's child that awaits such a group.
+    /// The state and message of a DisaggregatedSet's child that waits for the replacement of an
+    /// evicted group.
     pub cause_of_child: Option<(SetState, &'a str)>,
-    /// A group that has no replacement yet has a pod on a lost node.
+    /// Whether a group has a pod on a lost node, and has no replacement yet.
     pub is_node_lost: bool,
-    /// The message about groups that cannot be scheduled, unless the rollout replaces them all.
+    /// The message about unschedulable groups. `None` if there are none, or the rollout replaces
+    /// them all.
     pub unschedulable: Option<&'a str>,
 }
 
 impl SetFacts<'_> {
-    /// Returns the state of a set whose other `conditions` are final. Unless `Available` is true,
-    /// this also makes the state its reason and the cause its message, because platforms such as
-    /// KServe copy no other condition.
+    /// Returns `status.state`. Call it after all other `conditions` are set.
+    ///
+    /// If `Available` is not true, this also writes the state and its cause into that condition's
+    /// reason and message. Platforms such as KServe copy only `Available`.
     pub fn report(
         self,
         conditions: &mut Vec<Condition>,
         generation: i64,
         now: Timestamp,
     ) -> String {
+        // Release 0.9.0 stored the `SurgeEviction` condition as `Moving`. Nothing updates a
+        // condition with that name any more, so remove it.
+        // Tests: `lws_drops_the_old_name_of_the_surge_eviction_condition`,
+        // `ds_drops_the_old_name_of_the_surge_eviction_condition`.
+        conditions.retain(|condition| condition.type_ != "Moving");
         let state: &str = self.state(conditions).into();
         if find_true(conditions, AVAILABLE).is_none() {
             let detail = ConditionDetail::new(state, self.message(conditions));
-            // Upstream has no such condition until the set has been available. By Kubernetes'
-            // conventions, an absent condition is unknown.
+            // Use `Unknown` until the set has been available. Upstream omits the condition until
+            // then, and Kubernetes treats an absent condition as unknown.
             let status = availability(conditions).map_or("Unknown", |_| "False");
             put(conditions, AVAILABLE, status, detail, generation, now);
         }
@@ -100,7 +112,8 @@ impl SetFacts<'_> {
     fn state(self, conditions: &[Condition]) -> SetState {
         let is = |kind| find_true(conditions, kind).is_some();
         let is_outage = self.is_outage(conditions);
-        // A stalled set can serve for days, so the state must change when it stops.
+        // Report `NotServing` in preference to `Stalled`. A stalled set can serve for days, so the
+        // user must see when it stops.
         if is(STALLED) && is_outage {
             SetState::NotServing
         } else if is(STALLED) {
@@ -136,7 +149,8 @@ impl SetFacts<'_> {
 
     fn own_cause(self, conditions: &[Condition]) -> Option<(SetState, String)> {
         let find = |kind| find_true(conditions, kind);
-        // A problem of a pod that the set no longer needs, or of a spare group, costs nothing.
+        // If the set is available, report no cause. The problem then affects only a surge group, or
+        // a pod that the set no longer needs.
         if find(AVAILABLE).is_some() && !self.awaits_returning_group {
             None
         } else if let Some(failing) = find(PODS_FAILING)
@@ -163,7 +177,8 @@ impl SetFacts<'_> {
     fn message(self, conditions: &[Condition]) -> String {
         let cause = self.cause(conditions).map(|(_, message)| message);
         let message = match (find_true(conditions, STALLED), cause) {
-            // The message of a missed deadline can quote the cause, which is not repeated.
+            // Replace the message of a missed deadline with a short one, because it may already
+            // quote the cause.
             (Some(stalled), Some(cause)) if stalled.reason == DEADLINE_EXCEEDED => {
                 with_effect("The rollout has exceeded its progress deadline", &cause)
             }
@@ -204,7 +219,7 @@ mod tests {
             awaits_returning_group: facts.contains("returning"),
             cause_of_child: None,
             is_node_lost: facts.contains("lost"),
-            unschedulable: facts.contains("pending").then_some("no room"),
+            unschedulable: facts.contains("pending").then_some("no nodes"),
         };
         let mut conditions = parse_conditions(conditions);
         let state = set.report(&mut conditions, 1, NOW);
@@ -286,12 +301,12 @@ mod tests {
             (
                 "pending",
                 "Available=Unknown",
-                "Unknown Unschedulable: no room",
+                "Unknown Unschedulable: no nodes",
             ),
             (
                 "serving pending",
                 "Available=False",
-                "False Unschedulable: no room",
+                "False Unschedulable: no nodes",
             ),
             (
                 "lost",
@@ -301,7 +316,7 @@ mod tests {
             (
                 "pending",
                 "Available=False Stalled=True",
-                "False NotServing: No group is serving. old Stalled. no room",
+                "False NotServing: No group is serving. old Stalled. no nodes",
             ),
             (
                 "serving pending",

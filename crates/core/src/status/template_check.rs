@@ -1,9 +1,10 @@
-//! Checks that the API server accepts a new template before any group is deleted for it.
+//! Checks with dry runs that the API server accepts a new template, before a rollout deletes any
+//! group.
 //!
 //! Both the StatefulSet or Deployment and its pods are checked, because they fail for different
-//! reasons: the former for `restartPolicy: Never`, and a pod for Pod Security, a LimitRange or a
-//! missing ServiceAccount. A rejection is stored in the `Stalled` condition and in
-//! `status.dryRunFailure`, so it survives a restart of the manager.
+//! reasons. For example, a StatefulSet is rejected for `restartPolicy: Never`, and a pod for Pod
+//! Security, a LimitRange or a missing ServiceAccount. A rejection is stored in the `Stalled`
+//! condition and in `status.dryRunFailure`, so it survives a restart of the manager.
 
 use std::collections::BTreeSet;
 
@@ -37,9 +38,9 @@ use crate::status::conditions::{ConditionDetail, STALLED, find_changed, find_tru
 /// Reason of the `Stalled` condition while the API server rejects a template.
 pub const TEMPLATE_REJECTED: &str = "TemplateRejected";
 
-/// The time after which a failure that can end by itself counts as a rejection. Helm and Flux fail
-/// a release on `Stalled`, although the same release may be about to create a missing
-/// ServiceAccount, raise a quota or start a webhook.
+/// How long a dry run may keep failing with a possibly temporary error before the set reports
+/// `Stalled`. Helm and Flux fail a release on `Stalled`, although that release may be about to
+/// create a missing ServiceAccount or raise a quota.
 const ERROR_TOLERANCE: SignedDuration = SignedDuration::from_secs(30);
 
 /// The API server's refusal of a template.
@@ -47,8 +48,8 @@ const ERROR_TOLERANCE: SignedDuration = SignedDuration::from_secs(30);
 pub(crate) struct Rejection {
     /// The message of the `Stalled` condition.
     message: String,
-    /// It is a validation error, which lasts until the template changes. A denial by an admission
-    /// policy can end without a change to the template.
+    /// Whether the rejection is a validation error, which lasts until the template changes. A
+    /// denial by an admission policy is not permanent.
     pub is_permanent: bool,
 }
 
@@ -72,7 +73,8 @@ pub(crate) struct Report {
 }
 
 impl Report {
-    /// Reports a rejection, failures since `first_error_time`, or both.
+    /// Builds the status fields for a `rejection`, for dry runs that have failed since
+    /// `first_error_time`, or for both.
     fn new(revision: &str, rejection: Option<Rejection>, first_error_time: Option<Time>) -> Self {
         if rejection.is_none() && first_error_time.is_none() {
             return Self::default();
@@ -88,8 +90,8 @@ impl Report {
     }
 }
 
-/// Returns a warning about `set` if its `new` conditions have a rejection that the `stored` ones
-/// lack.
+/// Returns a warning event about `set` if its `new` conditions report a rejected template, and the
+/// `stored` conditions did not report the same rejection.
 pub(crate) fn warning(
     set: impl Into<Reference>,
     stored: &[Condition],
@@ -108,7 +110,8 @@ pub(crate) fn warning(
     ))
 }
 
-/// Returns whether the user disabled the check for a LeaderWorkerSet or DisaggregatedSet.
+/// Returns whether the user has disabled the dry runs of a LeaderWorkerSet or DisaggregatedSet with
+/// an annotation.
 pub(crate) fn is_skipped(object: &Meta) -> bool {
     object.annotation(annotation::SKIP_DRY_RUN) == "true"
 }
@@ -144,8 +147,9 @@ pub(crate) fn steps(set: impl Into<Reference>, lws: &Lws, revision: &str) -> Vec
     dry_runs.chain([quotas]).map(step).collect()
 }
 
-/// Returns the fields that the API server should keep of one of the [`objects`]. A pod has none,
-/// because admission changes pods in many ways.
+/// Returns the pod template that the API server should return from the dry run of a StatefulSet or
+/// Deployment, in order to detect dropped fields. Returns `None` for a pod, because admission
+/// changes pods in many ways.
 pub fn expected_template(object: &Value) -> Option<ExpectedTemplate> {
     let mut normalized = normalize(&json!({"workerTemplate": object.pointer("/spec/template")?}));
     Some(ExpectedTemplate::new(
@@ -153,8 +157,8 @@ pub fn expected_template(object: &Value) -> Option<ExpectedTemplate> {
     ))
 }
 
-/// Returns what one group of `lws` counts against a ResourceQuota. The dry run of a pod cannot show
-/// that each pod fits but their sum does not.
+/// Returns the total that one group of `lws` counts against a ResourceQuota. Dry runs check one pod
+/// at a time, so they miss a group that exceeds the quota only as a whole.
 pub fn group_usage(lws: &Lws) -> GroupUsage {
     let template = &lws.spec.leader_worker_template;
     let [leader_class, worker_class] = [template.leader_template(), &template.worker_template]
@@ -174,10 +178,11 @@ fn prefix(revision: &str) -> String {
     format!("Dry run of revision {revision} failed")
 }
 
-/// Returns the stored rejection of `revision`, unless the spec changed since.
+/// Returns the rejection of `revision` that the status records, or `None` if the spec has changed
+/// since.
 ///
-/// `failure` is absent if an outdated CRD prunes `status.dryRunFailure`. The rejection then stands
-/// until the next dry run shows whether it is permanent.
+/// `failure` is absent if an outdated CRD prunes `status.dryRunFailure`. The rejection then counts
+/// as temporary until the next dry run.
 pub(crate) fn recorded(
     object: &Meta,
     conditions: &[Condition],
@@ -200,12 +205,12 @@ pub(crate) fn recorded(
 /// The result of the dry runs of one reconcile.
 pub(crate) enum DryRunResult {
     NotPlanned,
-    /// An earlier step failed.
+    /// The dry runs were skipped, because an earlier step failed.
     NotReached,
     Passed,
-    /// The template failed validation. It holds the error message.
+    /// The template failed validation with this error message.
     Invalid(String),
-    /// A dry run was denied or had a server error, and may pass later. It holds the error message.
+    /// A dry run was denied or had a server error with this message, and may pass later.
     Failed(String),
 }
 
@@ -233,12 +238,13 @@ impl DryRunResult {
         }
     }
 
-    /// Returns the next report, given the `stored` one. Failures that last for [`ERROR_TOLERANCE`]
-    /// count as a rejection, so that a LeaderWorkerSet can scale its previous revision again.
+    /// Returns the status fields that report this result. Dry runs that keep failing for
+    /// [`ERROR_TOLERANCE`] count as a rejection, so that a LeaderWorkerSet can scale its previous
+    /// revision again.
     ///
-    /// A `recorded` rejection stays until the dry runs pass or are no longer retried. Otherwise a
-    /// message that differs on every attempt would cause a status write, which would trigger the
-    /// next one.
+    /// A `recorded` rejection keeps its message until the dry runs pass or are no longer retried.
+    /// Otherwise, an error text that differs each time would cause an endless loop of status writes
+    /// and reconciles.
     pub fn report(
         &self,
         revision: &str,
@@ -273,7 +279,8 @@ impl DryRunResult {
         Report::new(revision, rejection, first_error_time)
     }
 
-    /// Returns a failure that can end by itself as a failed write of `lws`.
+    /// If a dry run failed with a possibly temporary error, returns that error as a failed write of
+    /// `lws`.
     pub fn failed_write(&self, lws: &Lws, revision: &str) -> Option<FailedWrite> {
         let Self::Failed(error) = self else {
             return None;
@@ -291,10 +298,10 @@ impl DryRunResult {
     }
 }
 
-/// Builds the workloads and pods of the first group of `lws`.
+/// Builds the objects for the dry runs: the workloads and pods of the first group of `lws`.
 ///
-/// They have their real names. The API server reports a name conflict only after validation and
-/// admission, so `AlreadyExists` means that it accepts the object.
+/// The objects have their real names. The API server reports a name conflict only after validation
+/// and admission, so `AlreadyExists` means that it accepts the object.
 pub fn objects(lws: &Lws, revision: &str) -> Vec<(Target, Value)> {
     let name = &*lws.key().name;
     let leader = format!("{name}-0");
@@ -311,8 +318,9 @@ pub fn objects(lws: &Lws, revision: &str) -> Vec<(Target, Value)> {
             (Kind::StatefulSet, leader, workers),
         ]);
     }
-    // Policies may forbid objects without an owner, and webhooks may look up a controller. The
-    // owner need not exist yet, so it is not marked as the controller.
+    // Give each object an owner, because admission policies may require one. Do not mark the owner
+    // as the controller, because webhooks may look up a controller, and this owner may not exist
+    // yet.
     let owner = OwnerReference {
         uid: "dry-run".to_owned(),
         controller: None,

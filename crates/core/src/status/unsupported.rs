@@ -9,7 +9,8 @@ use crate::status::conditions;
 use crate::status::conditions::ConditionDetail;
 
 impl Unsupported {
-    /// Sets or removes the condition. Returns an event if it is new or changed.
+    /// Sets or removes the `UnsupportedFields` condition. Returns a warning event if the condition
+    /// is new or has changed.
     pub(crate) fn report(
         &self,
         object: impl Into<Reference>,

@@ -238,7 +238,7 @@ impl SliceModel {
         self
     }
 
-    /// Leaves no group that is loading.
+    /// Declares that no new group is still starting on its nodes.
     pub fn at_standstill(mut self) -> Self {
         self.has_loading_group = false;
         self
@@ -249,7 +249,7 @@ impl SliceModel {
         self
     }
 
-    /// Leaves every pod of the target without a node.
+    /// Declares that no new pod is bound to a node.
     pub fn unscheduled(mut self) -> Self {
         for role in &mut self.roles {
             role.is_unscheduled = true;
@@ -317,7 +317,7 @@ impl SliceModel {
         }
     }
 
-    /// Returns the next step. It has no `old` counts if no revision is active.
+    /// Returns the next step. It has no `old` counts if no old revision has replicas.
     #[track_caller]
     pub fn next_step(&self) -> ReplicaStep {
         match self.decision() {
@@ -411,14 +411,14 @@ pub fn grow_only() -> ReplicaStep {
 }
 
 impl ReplicaStep {
-    /// Makes the newest old revision the active one, with these replicas after the step.
+    /// Makes the step scale the newest old revision to these replicas.
     pub(crate) fn old(mut self, replicas: impl AsRef<[u64]>) -> Self {
         self.retiring = Some(0);
         self.old = replicas.as_ref().to_vec();
         self
     }
 
-    /// Makes the second newest old revision the active one, with these replicas after the step.
+    /// Makes the step scale the second newest old revision to these replicas.
     pub(crate) fn older(self, replicas: impl AsRef<[u64]>) -> Self {
         Self {
             retiring: Some(1),

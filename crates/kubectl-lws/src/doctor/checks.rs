@@ -15,7 +15,7 @@ use super::permissions::Permission;
 use super::{compute_domains, gang, webhook_rules};
 use crate::status::as_cached;
 
-/// The webhook configurations of an installation, each with the webhooks that no set works without.
+/// The webhook configurations of an installation, each with the webhooks that every set requires.
 const WEBHOOKS: [(&str, &[&str]); 2] = [
     (MUTATING, &["mleaderworkerset.kb.io", "mpod.kb.io"]),
     (
@@ -56,7 +56,7 @@ fn version(installation: &Installation) -> Check {
     let area = "Kubernetes version";
     let text = match &installation.version {
         Ok(text) => text,
-        // Every user may read the version, so the other checks have not reached the cluster either.
+        // Every user may read the version, so an error means that the API server is unreachable.
         Err(message) => {
             return Check::broken(area, format!("cannot be read: {message}"))
                 .advise("check the kubeconfig and the connection to the API server");
@@ -84,7 +84,8 @@ fn crd(name: &str, lookup: &Lookup<CustomResourceDefinition>) -> Check {
     let crd = match lookup {
         Err(message) => return Check::unreadable(area, message),
         Ok(None) => {
-            // Older releases of upstream have no other CRD, and switching adds them.
+            // Only the LeaderWorkerSet CRD is required. Older upstream releases lack the other
+            // CRDs, which are added when switching to lws.
             let status = if name == CRDS[0] {
                 Check::broken
             } else {
@@ -115,7 +116,8 @@ fn crd(name: &str, lookup: &Lookup<CustomResourceDefinition>) -> Check {
         .advise(format!("kubectl describe crd {name}"))
 }
 
-/// Warns of a CRD among the templates of a Helm release, as in upstream's chart v0.7.0.
+/// Warns if a Helm release owns the CRD, as with upstream's chart v0.7.0. A Helm upgrade would
+/// delete that CRD and all its objects.
 fn helm_ownership(name: &str, lookup: &Lookup<CustomResourceDefinition>) -> Option<Check> {
     let annotations = lookup.as_ref().ok()?.as_ref()?.annotations();
     let policy = annotations.get("helm.sh/resource-policy");
@@ -124,7 +126,7 @@ fn helm_ownership(name: &str, lookup: &Lookup<CustomResourceDefinition>) -> Opti
     {
         return None;
     }
-    let found = format!("Helm owns {name}, and would delete it with every set in an upgrade");
+    let found = format!("Helm owns {name}, so an upgrade would delete it and all its objects");
     let advice = format!("kubectl annotate crd {name} helm.sh/resource-policy=keep");
     Some(Check::warning("CRD", found).advise(advice))
 }
@@ -265,8 +267,8 @@ fn secret(installation: &Installation) -> Check {
     }
 }
 
-/// Fails until every replica is up to date and available. Old managers keep running after a failed
-/// upgrade, and would pass all other checks.
+/// Checks that every manager replica is up to date and available. After a failed upgrade, the old
+/// managers keep running and would pass all other checks.
 fn manager(installation: &Installation) -> Check {
     let area = "manager";
     let namespace = &installation.namespace;
@@ -347,7 +349,7 @@ fn lease(installation: &Installation) -> Check {
     }
 }
 
-/// Returns the seconds since the last renewal, if any, and whether that is recent.
+/// Returns the seconds since the Lease was last renewed, and whether that renewal is recent.
 fn renewed(spec: &LeaseSpec, now: Timestamp) -> Option<(i64, bool)> {
     let age = now.duration_since(spec.renew_time.as_ref()?.0).as_secs();
     let limit = STALE_LEASE_DURATIONS * i64::from(spec.lease_duration_seconds.unwrap_or(15));

@@ -8,7 +8,7 @@ use super::outcome::Check;
 
 const AREA: &str = "ComputeDomains";
 
-/// Returns `None` without the feature gate.
+/// Checks that the ComputeDomain API is served. Returns `None` if the feature gate is disabled.
 pub fn check(installation: &Installation) -> Option<Check> {
     let configuration = configuration::or_default(&installation.configuration);
     if !uses_compute_domains(&configuration) {

@@ -10,7 +10,7 @@ pub fn parse(map: &ConfigMap) -> Result<Value, serde_saphyr::Error> {
     serde_saphyr::from_str(file.map_or("", String::as_str))
 }
 
-/// Returns the configuration, or one that enables nothing if it cannot be read.
+/// Returns the parsed configuration, or an empty one if it cannot be read.
 pub fn or_default(map: &Result<Option<ConfigMap>, String>) -> Value {
     match map {
         Ok(Some(map)) => parse(map).unwrap_or_default(),
@@ -18,7 +18,7 @@ pub fn or_default(map: &Result<Option<ConfigMap>, String>) -> Value {
     }
 }
 
-/// Returns the configuration with the feature gates of the manager's flags, which override it.
+/// Returns the configuration with the manager's `--feature-gates` flags applied on top.
 pub fn with_flags(
     map: &Result<Option<ConfigMap>, String>,
     manager: &Result<Option<Deployment>, String>,

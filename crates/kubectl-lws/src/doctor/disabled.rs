@@ -1,4 +1,4 @@
-//! Names the settings that switch something off, and the sets that need it.
+//! Reports the features and namespaces that the installation disables, and the sets that need them.
 
 use kube::ResourceExt;
 use kube::api::DynamicObject;
@@ -12,7 +12,8 @@ use crate::cluster::{Cluster, Kind};
 
 const AREA: &str = "switched off";
 
-/// Returns no check for an installation that switches nothing off.
+/// Lists what the installation disables, and the sets that this breaks. Returns an empty list if
+/// nothing is disabled.
 pub async fn checks(cluster: &Cluster, installation: &Installation) -> Vec<Check> {
     let mut checks = settings(installation);
     if checks.is_empty() {
@@ -23,7 +24,7 @@ pub async fn checks(cluster: &Cluster, installation: &Installation) -> Vec<Check
     checks
 }
 
-/// Returns one passing check for each setting that switches something off.
+/// Returns one passing check for each setting that disables a feature or limits the namespaces.
 pub fn settings(installation: &Installation) -> Vec<Check> {
     let mut checks = Vec::new();
     let mut add = |what: &str, value: &str, component: &str| {
@@ -52,7 +53,7 @@ pub fn settings(installation: &Installation) -> Vec<Check> {
     checks
 }
 
-/// Reports what a stored set needs of the features and namespaces that are switched off.
+/// Returns a failed check for each disabled feature or excluded namespace that a stored set needs.
 pub fn check_set(kind: &str, set: &DynamicObject, installation: &Installation) -> Vec<Check> {
     let namespace = set.namespace().unwrap_or_default();
     let name = format!("{kind} {namespace}/{}", set.name_any());

@@ -1,5 +1,5 @@
-//! Finds the sets whose pod templates have fields that this cluster drops. See
-//! [`lws_core::plan::dropped_fields`].
+//! Finds the sets whose pod templates have fields that this cluster's API server silently drops.
+//! See [`lws_core::plan::dropped_fields`].
 
 use std::collections::BTreeSet;
 
@@ -19,20 +19,20 @@ use crate::output::format_error;
 
 const AREA: &str = "dropped fields";
 const ADVICE: &str = "an upgrade of Kubernetes that enables these fields can replace every group; \
-    remove them before, which starts a rollout";
+    remove them before you upgrade, which starts a rollout";
 
-/// Returns one warning for each such set or role, or a single passing check if there is none.
+/// Returns one warning for each set or role with dropped fields, or else a single passing check.
 pub async fn checks(cluster: &Cluster) -> Vec<Check> {
     let resource = ApiResource::erase::<LeaderWorkerSet>(&());
     let sets = match stored::list(cluster, &resource, &ListParams::default()).await {
         Ok(sets) => sets,
         Err(error) => return vec![Check::request_failed(AREA, error)],
     };
-    // The slices of a DisaggregatedSet have the same findings.
+    // Deduplicate, because all slices of a DisaggregatedSet have the same findings.
     let mut findings = BTreeSet::new();
     let mut errors = Vec::new();
     for set in sets {
-        // The check of the stored objects reports a set that cannot be decoded.
+        // Skip a set that cannot be decoded. The `stored objects` check reports it.
         let Ok(lws) = serde_json::from_value::<LeaderWorkerSet>(json!(set.object)) else {
             continue;
         };
@@ -49,7 +49,7 @@ pub async fn checks(cluster: &Cluster) -> Vec<Check> {
     summarize(findings, &errors)
 }
 
-/// Creates the workloads of a group in dry runs, and returns the fields that they lose.
+/// Creates the workloads of a group in dry runs, and returns the fields that the API server drops.
 async fn dropped_fields(cluster: &Cluster, lws: &Lws) -> Result<BTreeSet<String>> {
     let mut fields = BTreeSet::new();
     for (target, body) in template_check::objects(lws, "doctor") {
@@ -69,7 +69,7 @@ async fn dropped_fields(cluster: &Cluster, lws: &Lws) -> Result<BTreeSet<String>
     Ok(fields)
 }
 
-/// Names the object that the user edits.
+/// Names the object that the user must edit: the set itself, or its DisaggregatedSet and role.
 fn describe(lws: &Lws) -> String {
     match lws.meta.ds_key() {
         Some(ds) => format!(
@@ -86,7 +86,7 @@ fn summarize(findings: BTreeSet<String>, errors: &[String]) -> Vec<Check> {
     if let Some(last) = checks.last_mut() {
         last.advice = Some(ADVICE.to_owned());
     }
-    // A missing permission fails every set alike.
+    // Show only the first error, because a missing permission causes the same error for every set.
     if let Some(first) = errors.first() {
         let found = format!(
             "not checked for {} of the sets, such as {first}",

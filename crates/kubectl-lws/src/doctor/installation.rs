@@ -74,12 +74,12 @@ pub struct Installation {
     pub secret: Lookup<Secret>,
     /// The leader election Lease.
     pub lease: Lookup<Lease>,
-    /// The Leases of that name in all namespaces.
+    /// The leader election Leases of lws in all namespaces.
     pub leases: Result<Vec<Lease>, String>,
     /// Configuration of the manager.
     pub configuration: Lookup<ConfigMap>,
     pub manager: Lookup<Deployment>,
-    /// The pods of that Deployment, if they can be read.
+    /// The manager's pods, if they can be listed.
     pub manager_pods: Option<Vec<Pod>>,
     /// Kinds of `scheduling.k8s.io/v1beta1` that are served.
     pub scheduling: Vec<String>,
@@ -149,8 +149,8 @@ pub async fn gather(cluster: &Cluster, namespace: &str) -> Installation {
     }
 }
 
-/// Finds the manager's Deployment. Its name depends on the Helm release, but that of the Secret
-/// which it mounts does not.
+/// Finds the manager's Deployment by its default name, or else by the certificate Secret that it
+/// mounts. A Helm release can rename the Deployment, but not the Secret.
 pub async fn manager(client: &Client, namespace: &str) -> Lookup<Deployment> {
     if let Some(manager) = get(&Api::namespaced(client.clone(), namespace), DEPLOYMENT).await? {
         return Ok(Some(manager));
@@ -192,7 +192,7 @@ fn volumes(deployment: &Deployment) -> impl Iterator<Item = &Volume> {
     pod.flat_map(|pod| pod.volumes.iter().flatten())
 }
 
-/// Returns the namespaces to which the pod webhook is limited, if it is.
+/// Returns the namespaces to which the pod webhook is limited, or `None` if it has no such limit.
 pub fn webhook_namespaces(mutating: &Lookup<MutatingWebhookConfiguration>) -> Option<&[String]> {
     let configuration = mutating.as_ref().ok()?.as_ref()?;
     let mut hooks = configuration.webhooks.iter().flatten();

@@ -10,11 +10,11 @@ use crate::output::format_error;
 #[serde(rename_all = "camelCase")]
 pub enum CheckStatus {
     Good,
-    /// Works, but needs attention.
+    /// The component works, but needs attention.
     Warning,
-    /// Does not work. The command exits with 1.
+    /// The component does not work. The command exits with 1.
     Broken,
-    /// Could not be checked, or does not apply.
+    /// The component could not be checked, or the check does not apply.
     Unknown,
 }
 

@@ -23,7 +23,7 @@ const NO_DISRUPTION_POLICY: &str =
 const NO_CLAIM_DELETION: &str =
     include_str!("../../../../config/components/no-claim-deletion/role_patch.yaml");
 
-/// A JSON Patch operation. Its value is a rule to add, or one to test for before its removal.
+/// A JSON Patch operation on a ClusterRole. Its value is a rule that the patch adds or removes.
 #[derive(Deserialize)]
 struct Operation {
     value: Option<PolicyRule>,

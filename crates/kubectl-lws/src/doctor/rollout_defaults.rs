@@ -1,7 +1,8 @@
-//! Finds the DisaggregatedSets whose rollouts change with a switch from upstream v0.9 or v0.10.
+//! Finds the DisaggregatedSets whose rollout behavior changes after switching from upstream v0.9 or
+//! v0.10.
 //!
-//! Those versions roll out a role without a `rollingUpdateConfiguration` with `maxSurge: 1` and
-//! `maxUnavailable: 0`. The CRD of v1.0.0, like that of this version, has the opposite defaults.
+//! In those versions, a role without a `rollingUpdateConfiguration` uses `maxSurge: 1` and
+//! `maxUnavailable: 0`. Upstream v1.0.0 and lws default to `maxSurge: 0` and `maxUnavailable: 1`.
 
 use kube::ResourceExt;
 use kube::api::DynamicObject;
@@ -17,13 +18,14 @@ const AREA: &str = "rollout defaults";
 const ADVICE: &str = "to keep serving, set maxSurge: 1 and maxUnavailable: 0 in each role's \
     rolloutStrategy.rollingUpdateConfiguration; this restarts no pod";
 
-/// Returns one warning for each such set.
+/// Returns one warning for each DisaggregatedSet whose rollout defaults would change.
 pub async fn checks(cluster: &Cluster) -> Vec<Check> {
     stored::check_sets(cluster, AREA, &[Kind::DisaggregatedSet], |_, ds| check(ds)).await
 }
 
 fn check(ds: &DynamicObject) -> Option<Check> {
-    // Later versions, and lws from the set's first rollout on, name the version of their hash.
+    // Skip a set that records a hash version. Later upstream versions write it, and so does lws at
+    // the set's first rollout, so that set already uses the new defaults.
     if state::has_hash_version(&Meta::all(&ds.metadata)) {
         return None;
     }

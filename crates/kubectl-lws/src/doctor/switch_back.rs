@@ -28,14 +28,15 @@ use x509_parser::pem::Pem;
 use x509_parser::public_key::PublicKey;
 
 pub use self::release::Release;
-use self::release::{Outcome, SetFacts};
+use self::release::{ReleaseEffect, SetFacts};
 use super::installation::Installation;
 use super::outcome::Check;
 use super::stored::list;
 use crate::cluster::{Cluster, Kind};
 
 const AREA: &str = "switch back";
-/// The conditions that upstream never removes, and that tools such as Helm would wait for.
+/// The conditions that must be cleared before switching back. Upstream would never remove them, and
+/// tools such as Helm would keep waiting.
 const TRANSIENT_CONDITIONS: [&str; 9] = [
     RECONCILING,
     STALLED,
@@ -61,7 +62,7 @@ type Obstacle = (String, &'static str);
 
 /// The objects of all namespaces that the checks read.
 struct Objects {
-    /// The LeaderWorkerSets that are not children. The fields of a child are reported for its role.
+    /// The LeaderWorkerSets that do not belong to a DisaggregatedSet.
     sets: Vec<DynamicObject>,
     children: Vec<DynamicObject>,
     disaggregated_sets: Vec<DynamicObject>,
@@ -93,14 +94,15 @@ impl Objects {
     }
 }
 
-/// Returns the outcome for each set under `release`, and one warning for each obstacle.
+/// Reports how the upstream `release` would affect each set, and warns about each problem to fix
+/// before switching back.
 pub async fn checks(
     cluster: &Cluster,
     installation: &Installation,
     release: Release,
 ) -> Vec<Check> {
     if release == Release::Older {
-        let found = "the way back is supported only to v0.10 and newer";
+        let found = "switching back is supported only to v0.10 and newer";
         return vec![Check::broken(AREA, found).advise("return to v0.10")];
     }
     let mut checks = match Objects::read(cluster).await {
@@ -114,7 +116,7 @@ pub async fn checks(
     checks
 }
 
-/// Says for each set what `release` does to its pods.
+/// Reports for each set whether the upstream `release` would keep or replace its pods.
 fn outcomes(objects: &Objects, release: Release) -> Vec<Check> {
     let children = Vec::from_iter(
         objects
@@ -132,7 +134,7 @@ fn outcomes(objects: &Objects, release: Release) -> Vec<Check> {
         ));
     }
     for set in &objects.disaggregated_sets {
-        // The check of the stored objects reports a set that cannot be decoded.
+        // Skip a set that cannot be decoded. The `stored objects` check reports it.
         if let Ok(ds) = serde_json::from_value::<DisaggregatedSet>(json!(set)).map(Ds::from) {
             let facts = SetFacts {
                 has_recent_revision: state::has_hash_version(&ds.meta),
@@ -166,7 +168,7 @@ fn obstacles(objects: &Objects) -> Vec<Check> {
     checks
 }
 
-/// Returns the facts that the spec of either kind of set shows.
+/// Fills in the [`SetFacts`] that can be read from the spec of either kind of set.
 fn facts(set: &Value) -> SetFacts {
     let all = || specs(set.get("spec").unwrap_or(&Value::Null)).map(|(_, spec)| spec);
     let claims = |spec| list_at(spec, "/leaderWorkerTemplate/volumeClaimTemplates").len();
@@ -197,11 +199,11 @@ fn facts(set: &Value) -> SetFacts {
     }
 }
 
-/// Returns whether none of the `children` that belong to `ds` has the revision that a recent
-/// upstream expects.
+/// Returns whether upstream v1.0.0 would compute a revision hash for `ds` that none of its children
+/// has. Upstream would then start a rollout.
 fn is_renamed(ds: &Ds, children: &[Meta]) -> bool {
-    // Such a set still runs the revision that an early version of upstream created, and upstream
-    // keeps that version's hash for it.
+    // A set without a hash version still runs a revision from an early upstream version. Upstream
+    // keeps the old hash for that revision.
     if !state::has_hash_version(&ds.meta) {
         return false;
     }
@@ -217,38 +219,42 @@ fn describe(kind: &str, set: &DynamicObject, facts: SetFacts, release: Release) 
     let (namespace, name) = (set.namespace().unwrap_or_default(), set.name_any());
     let found = |effect: &str| format!("{kind} {namespace}/{name}: {release} {effect}");
     let warning = |effect: &str, advice: &str| Check::warning(AREA, found(effect)).advise(advice);
-    // Our stored defaults replace those of upstream, which would surge.
+    // Upstream v0.10 surges by default, but the set has our defaults stored, so it would not surge.
     let surge = "set maxSurge: 1 and maxUnavailable: 0 in each role, or the rollout stops a group \
                  before it starts one";
     let check = |outcome| match outcome {
-        Outcome::Stays => Check::good(AREA, found("keeps its pods")),
-        Outcome::Rolls => warning("replaces its pods in a rollout", surge),
-        Outcome::RollsWithNewClaims => warning(
+        ReleaseEffect::Stays => Check::good(AREA, found("keeps its pods")),
+        ReleaseEffect::Rolls => warning("replaces its pods in a rollout", surge),
+        ReleaseEffect::RollsWithNewClaims => warning(
             "replaces its pods, and gives them empty volumes",
             &format!("copy the data that you need first, and {surge}"),
         ),
-        Outcome::MayDrop(field) => warning(
+        ReleaseEffect::MayDrop(field) => warning(
             &format!("may lack {field}, and then restarts or removes its pods"),
-            "return to v1.0.0, or replace it with a set without that field first",
+            "return to v1.0.0, or first replace the set with one that does not use this field",
         ),
-        Outcome::NeedsPatchRelease => warning(
+        ReleaseEffect::NeedsPatchRelease => warning(
             "is known to run Hash identity only from v0.11.1",
             "return to v0.11.1 or newer",
         ),
-        Outcome::Duplicates => Check::broken(AREA, found("duplicates its groups")).advise(
-            "return to v0.11.1 or newer, or replace it with a set of Ordinal identity first",
+        ReleaseEffect::Duplicates => Check::broken(AREA, found("duplicates its groups")).advise(
+            "return to v0.11.1 or newer, or first replace the set with one of Ordinal identity",
         ),
     };
-    Outcome::of(facts, release).into_iter().map(check).collect()
+    ReleaseEffect::of(facts, release)
+        .into_iter()
+        .map(check)
+        .collect()
 }
 
-/// Warns of a certificate with which upstream reports Ready, but serves no webhook.
+/// Warns if the webhook certificate has no RSA key. Upstream would report Ready with that
+/// certificate, but serve no webhook.
 fn certificate(installation: &Installation) -> Option<Check> {
     let secret = installation.secret.as_ref().ok()?.as_ref()?;
     if is_rsa(&secret.data.as_ref()?.get("tls.crt")?.0)? {
         return None;
     }
-    let found = "the webhook's key is not RSA, so upstream would start nothing, and admit no pod";
+    let found = "the webhook's key is not RSA, so upstream could serve no webhook and admit no pod";
     Some(
         Check::warning(AREA, found)
             .advise("delete its Secret during the switch, as the guide does"),
@@ -273,7 +279,7 @@ fn report(kind: &str, object: &DynamicObject, obstacles: Vec<Obstacle>) -> Vec<C
         .collect()
 }
 
-/// Finds the obstacles in a LeaderWorkerSet or DisaggregatedSet.
+/// Finds the problems in a set that the user must fix before switching back.
 fn in_set(set: &Value) -> Vec<Obstacle> {
     let mut obstacles = Vec::new();
     for condition in list_at(set, "/status/conditions") {
@@ -336,8 +342,8 @@ fn in_set(set: &Value) -> Vec<Obstacle> {
     obstacles
 }
 
-/// Returns the fields that count only at creation, with the values that a set or its roles have and
-/// that the overrides choose or once chose.
+/// Returns the immutable fields, with their values, that the `overrides` annotation sets or once
+/// set. Upstream ignores that annotation, so the user must copy these values into the manifest.
 fn values_from_overrides(set: &Value) -> BTreeSet<(&str, &str)> {
     let text = |key: &str| set.get_annotation(key).unwrap_or_default();
     let overrides = text(annotation::OVERRIDES);
@@ -362,8 +368,8 @@ fn is_hash(spec: &Value) -> bool {
     spec.get("groupIdentity").and_then(Value::as_str) == Some("Hash")
 }
 
-/// Returns whether a spec has the `group-ready` gate on a pod for which upstream does not open it.
-/// Upstream opens it only for Hash leaders.
+/// Returns whether a template lists the `group-ready` readiness gate for a pod that would never
+/// become ready under upstream. Upstream sets that condition only on Hash leaders.
 fn needs_group_ready(spec: &Value) -> bool {
     let has_gate = |pointer| spec.pointer(pointer).is_some_and(has_group_ready);
     has_gate("/leaderWorkerTemplate/workerTemplate")

@@ -1,5 +1,5 @@
-//! Repeats the warnings of admission for the stored sets, because a platform that writes a set does
-//! not show them to its user.
+//! Reports the admission warnings for the stored sets. If another controller writes a set, its user
+//! never sees these warnings otherwise.
 
 use kube::ResourceExt;
 use kube::api::DynamicObject;
@@ -20,7 +20,7 @@ pub async fn checks(cluster: &Cluster) -> Vec<Check> {
 }
 
 fn of(kind: Kind, set: &DynamicObject) -> Vec<Check> {
-    // The settings of a child are reported for its role.
+    // Skip the children of a DisaggregatedSet. Their warnings are reported for the parent.
     if set.labels().contains_key(ds_label::NAME) {
         return Vec::new();
     }

@@ -1,5 +1,5 @@
-//! Checks that the webhook configurations are those of this release, which they are not after an
-//! upgrade of only the image.
+//! Checks that the webhook configurations match this release. They are outdated if only the image
+//! was upgraded.
 
 use lws_core::model::json::list_at;
 use serde_json::{Value, json};
@@ -44,14 +44,14 @@ pub fn shipped() -> Result<Vec<Value>, serde_saphyr::Error> {
     serde_saphyr::from_multiple(CONFIGURATIONS)
 }
 
-/// Describes how the `installed` configurations fall short of the webhook `expected`, if they do.
+/// Returns a message if the webhook `expected` is missing or outdated in `installed`.
 fn problem(expected: &Value, installed: &[Value]) -> Option<String> {
     let name = expected.get("name")?.as_str()?;
     let Some(found) = webhooks(installed).find(|found| found.get("name") == expected.get("name"))
     else {
         return Some(format!("{name} is missing"));
     };
-    // The API server defaults a field that the manifests omit.
+    // Compare only the fields that the manifests set, because the API server defaults the others.
     let is_current = COMPARED_FIELDS
         .into_iter()
         .all(|field| expected.get(field).is_none() || expected.get(field) == found.get(field));

@@ -1,4 +1,5 @@
-//! Reads the objects for a forecast. What is forbidden or slow is left out, and is never an error.
+//! Reads the objects for a forecast. A list that is forbidden or times out is omitted without an
+//! error.
 
 use std::time::Duration;
 
@@ -13,21 +14,23 @@ use lws_core::forecast::Cluster;
 use lws_core::model::decode::Lenient;
 use serde_json::Value;
 
-/// The time after which a list is given up. The text for an unknown room names it.
+/// The time limit for listing one kind. The message for `UnknownReason::Cluster` quotes this value.
 const TIMEOUT: Duration = Duration::from_secs(3);
-/// The objects per request. The timeout cannot interrupt the decoding of a page.
+/// The number of objects per request. Pages are small because the timeout cannot interrupt the
+/// decoding of a page.
 const PAGE_SIZE: u32 = 500;
-/// Selects the pods that can take room on a node.
+/// Selects the pods that can use resources on a node.
 const UNFINISHED: &str = "status.phase!=Succeeded,status.phase!=Failed";
 
-/// Returns the pods of a set, which match `selector`, and the objects that decide its room.
+/// Returns the set's pods, which match `selector`, and the objects needed to estimate free
+/// capacity.
 pub async fn fetch(
     client: &Client,
     namespace: &str,
     selector: &str,
 ) -> (Vec<Value>, Option<Cluster>) {
     let all = ListParams::default;
-    // If one of these two lists is forbidden, the other is of no use.
+    // The estimate needs both nodes and pods, so stop as soon as one of the two lists fails.
     let whole_cluster = try_join(
         list::<Node>(client, None, all()).map(|list| list.ok_or(())),
         list::<Pod>(client, None, all().fields(UNFINISHED)).map(|list| list.ok_or(())),

@@ -2,8 +2,8 @@
 
 use lws_api::names::annotation::OVERRIDES;
 use lws_core::forecast::{
-    Capacity, CapacityCondition, Change, Forecast, Outcome, Remedy, RunningRequests, SLEEP_SECONDS,
-    Shortfall, UnknownReason, WAIT_SECONDS,
+    Capacity, CapacityCondition, Forecast, MissingCapacity, PolicyChange, PredictedOutcome, Remedy,
+    RunningRequests, SLEEP_SECONDS, UnknownReason, WAIT_SECONDS,
 };
 use serde_json::Value;
 
@@ -12,9 +12,9 @@ use crate::output::{Colors, Style, age, one_line, wrap};
 /// The set that the printed commands change.
 #[derive(Clone, Copy)]
 pub struct Commands<'a> {
-    /// The arguments of kubectl that select it.
+    /// The kubectl arguments that select the set.
     pub target: &'a str,
-    /// It is stored as the forecast has seen it.
+    /// Whether the forecast describes a stored set, as opposed to a manifest.
     pub is_applied: bool,
 }
 
@@ -52,20 +52,20 @@ pub fn render(forecast: &Forecast, commands: Commands<'_>, width: usize, colors:
     text += &row(hook_style, "Requests", &requests(forecast.requests));
 
     text += &line(&format!(
-        "Room for one more group of each role: {}",
+        "Free capacity for one more group of each role: {}",
         capacity(&forecast.capacity)
     ));
     if let Some(at_once) = &forecast.capacity_in_updating_slices
         && *at_once != forecast.capacity
     {
         text += &line(&format!(
-            "The same in all slices that roll at once: {}",
+            "Free capacity for all slices that update at once: {}",
             capacity(at_once)
         ));
     }
     text += &line(&match forecast.load_seconds {
         Some(seconds) => format!(
-            "Time to load the model: about {}, as the current groups needed.",
+            "Time to load the model: about {} (measured on the running groups).",
             age(seconds)
         ),
         None => "Time to load the model: unknown.".to_owned(),
@@ -73,7 +73,7 @@ pub fn render(forecast: &Forecast, commands: Commands<'_>, width: usize, colors:
 
     if !forecast.remedies.is_empty() {
         text += &line(if forecast.has_overrides {
-            "To improve this (the annotation overrides wins over the same field in the spec):"
+            "To improve this (fields in the overrides annotation take precedence over the spec):"
         } else {
             "To improve this:"
         });
@@ -88,39 +88,42 @@ pub fn render(forecast: &Forecast, commands: Commands<'_>, width: usize, colors:
     text
 }
 
-fn style(outcome: &Outcome) -> Style {
+fn style(outcome: &PredictedOutcome) -> Style {
     match outcome {
-        Outcome::Serves | Outcome::Degraded => Style::Success,
-        Outcome::LoadsTooLong { .. }
-        | Outcome::Down { .. }
-        | Outcome::DownUntilCapacity
-        | Outcome::DownUntilNodeReturns => Style::Error,
+        PredictedOutcome::Serves | PredictedOutcome::Degraded => Style::Success,
+        PredictedOutcome::LoadsTooLong { .. }
+        | PredictedOutcome::Down { .. }
+        | PredictedOutcome::DownUntilCapacity
+        | PredictedOutcome::DownUntilNodeReturns => Style::Error,
         _ => Style::Warning,
     }
 }
 
-fn describe(outcome: &Outcome) -> String {
+fn describe(outcome: &PredictedOutcome) -> String {
     match outcome {
-        Outcome::Serves => "Keeps serving: a new group is ready before an old one stops.".into(),
-        Outcome::ServesIfLoadedInTime { wait_seconds } => format!(
+        PredictedOutcome::Serves => {
+            "Keeps serving: a new group is ready before an old one stops.".into()
+        }
+        PredictedOutcome::ServesIfLoadedInTime { wait_seconds } => format!(
             "Keeps serving if the model loads within waitForReplacementSeconds ({}).",
             age(*wait_seconds)
         ),
-        Outcome::Degraded => "Keeps serving, with fewer groups.".into(),
-        Outcome::Paused => "Held by the partition.".into(),
-        Outcome::WaitsForCapacity => "Waits for room; the old groups keep serving.".into(),
-        Outcome::MayStall => {
-            "May never end, because the slices can split the room; the old groups keep serving."
-                .into()
+        PredictedOutcome::Degraded => "Keeps serving, with fewer groups.".into(),
+        PredictedOutcome::Paused => "Does not update groups below the partition.".into(),
+        PredictedOutcome::WaitsForCapacity => {
+            "Waits for capacity; the old groups keep serving.".into()
         }
-        Outcome::Blocked => "Never ends, because no group may stop.".into(),
-        Outcome::Unprotected => {
+        PredictedOutcome::MayStall => {
+            "May stall, because slices compete for capacity; the old groups keep serving.".into()
+        }
+        PredictedOutcome::Blocked => "Never finishes, because no group may stop.".into(),
+        PredictedOutcome::Unprotected => {
             "Keeps serving, with fewer groups. Further drains can stop all of them.".into()
         }
-        Outcome::Unprobed => {
-            "Can be down: without a readiness probe, a group that loads counts as serving.".into()
+        PredictedOutcome::Unprobed => {
+            "Can be down: without a readiness probe, a loading group counts as ready.".into()
         }
-        Outcome::LoadsTooLong {
+        PredictedOutcome::LoadsTooLong {
             seconds,
             wait_seconds,
         } => format!(
@@ -128,17 +131,23 @@ fn describe(outcome: &Outcome) -> String {
             age(*seconds),
             age(*wait_seconds)
         ),
-        Outcome::Down {
+        PredictedOutcome::Down {
             seconds: Some(seconds),
         } => format!("Down for about {}.", age(*seconds)),
-        Outcome::Down { seconds: None } => "Down until a new group has loaded the model.".into(),
-        Outcome::DownUntilCapacity => "Down until the node returns or another is added.".into(),
-        Outcome::DownUntilNodeReturns => "Down until the node returns or is deleted.".into(),
-        Outcome::DependsOnCapacity {
+        PredictedOutcome::Down { seconds: None } => {
+            "Down until a new group has loaded the model.".into()
+        }
+        PredictedOutcome::DownUntilCapacity => {
+            "Down until the node returns or a node is added.".into()
+        }
+        PredictedOutcome::DownUntilNodeReturns => {
+            "Down until the node returns or its Node object is deleted.".into()
+        }
+        PredictedOutcome::DependsOnCapacity {
             with_capacity,
             without_capacity,
         } => format!(
-            "With room: {} Without room: {}",
+            "With free capacity: {} Without it: {}",
             describe(with_capacity),
             describe(without_capacity)
         ),
@@ -148,10 +157,11 @@ fn describe(outcome: &Outcome) -> String {
 fn requests(requests: RunningRequests) -> String {
     let seconds = requests.grace_period_seconds;
     if requests.has_pre_stop_hook {
-        format!("A preStop hook delays a stop. Running requests have at most {seconds}s.")
+        format!("A preStop hook lets running requests finish, for at most {seconds}s.")
     } else {
         format!(
-            "No preStop hook: a stop can cut off running requests, at the latest after {seconds}s."
+            "No preStop hook: stopping a pod can cut off its requests. The grace period is \
+             {seconds}s."
         )
     }
 }
@@ -167,26 +177,28 @@ fn capacity(capacity: &Capacity) -> String {
 fn unknown_reason(reason: UnknownReason) -> &'static str {
     match reason {
         UnknownReason::Cluster => {
-            "The nodes and pods of the cluster were not read. That needs permission to list them, \
-             and an answer within 3s."
+            "The cluster's nodes and pods were not listed. The estimate needs permission to list \
+             them, and a response within 3s."
         }
-        UnknownReason::Quota => "A quota could not be read, or may be in the way.",
-        UnknownReason::Scheduler => "A queue, a gate or another scheduler decides.",
-        UnknownReason::Devices => "The nodes do not show whether its devices are free.",
-        UnknownReason::Affinity => "The estimate does not cover its pod affinity or spread.",
+        UnknownReason::Quota => "A ResourceQuota could not be read, or may block the group.",
+        UnknownReason::Scheduler => {
+            "The estimate does not cover Kueue, scheduling gates, gangs or custom schedulers."
+        }
+        UnknownReason::Devices => "The nodes do not report whether the pods' devices are free.",
+        UnknownReason::Affinity => "The estimate does not cover pod affinity or topology spread.",
         UnknownReason::Volumes => "A volume may be tied to a node or a zone.",
-        UnknownReason::HostPorts => "The estimate does not cover its host ports.",
-        UnknownReason::Tolerations => "It depends on a toleration that admission may add.",
+        UnknownReason::HostPorts => "The estimate does not cover host ports.",
+        UnknownReason::Tolerations => "The pods fit only if admission adds a toleration to them.",
     }
 }
 
-fn lack(lack: &Shortfall) -> String {
+fn lack(lack: &MissingCapacity) -> String {
     let group = |role: &str| match role {
         "" => "A group".to_owned(),
         role => format!("A group of {role}"),
     };
     match lack {
-        Shortfall::Nodes {
+        MissingCapacity::Nodes {
             role,
             pods,
             fitting,
@@ -200,21 +212,21 @@ fn lack(lack: &Shortfall) -> String {
             let size = if amounts.is_empty() {
                 String::new()
             } else {
-                format!(" with up to {} each", amounts.join(" and "))
+                format!(" (up to {} per pod)", amounts.join(" and "))
             };
             format!(
-                "{} has {pods} pod(s){size}, and {fitting} would fit.",
+                "{} needs {pods} pod(s){size}, but the nodes have capacity for {fitting}.",
                 group(role)
             )
         }
-        Shortfall::Domain { role, topology } => {
+        MissingCapacity::Domain { role, topology } => {
             format!(
-                "{} needs a whole domain of {topology}, and none is free.",
+                "{} needs its own {topology} domain, and no free domain is large enough.",
                 group(role)
             )
         }
-        Shortfall::Quota { name, resource } => {
-            format!("It would exceed {resource} of the ResourceQuota {name}.")
+        MissingCapacity::Quota { name, resource } => {
+            format!("The ResourceQuota {name} has too little {resource} left.")
         }
     }
 }
@@ -227,50 +239,51 @@ fn advice(remedy: &Remedy, forecast: &Forecast) -> String {
         Remedy::Annotate { when, changes, .. } => annotation_advice(*when, changes),
         Remedy::Edit(change) => format!("{}, so that {}.", edit(*change), purpose(*change)),
         Remedy::AddCapacity if forecast.capacity == Capacity::Yes => String::from(
-            "The free room is on a node of this set, and would be lost with it. Add another \
-             node, and look again.",
+            "The free capacity is on a node that this set uses, so it would be lost with that \
+             node. Add another node, and check again.",
         ),
         Remedy::AddCapacity => {
-            String::from("Add nodes or quota for one more group of each role, and look again.")
+            String::from("Add nodes or quota for one more group of each role, and check again.")
         }
         Remedy::RollInPlace { overrides } => format!(
-            "To roll without an added group, set maxSurge: 0 and maxUnavailable: 1. A role \
-             of one group is then down while it loads{}",
+            "To roll out without extra capacity, set maxSurge: 0 and maxUnavailable: 1. A role \
+             with only one group is then down while the new group loads the model{}",
             if overrides.is_some() { ":" } else { "." }
         ),
         Remedy::LeaveLostNodes => String::from(
-            "To leave a lost node, create the set with groupIdentity: Hash, or set \
-             failurePolicy.nodeLost.forceDeleteAfterSeconds.",
+            "To let lws replace the pods on a lost node, create the set with \
+             groupIdentity: Hash, or set failurePolicy.nodeLost.forceDeleteAfterSeconds.",
         ),
         Remedy::SpreadGroups => String::from(
-            "All groups of a role share a node. Spread them, as with \
+            "All groups of a role share a node. Spread them across nodes, for example with \
              topologySpreadConstraints.",
         ),
         Remedy::AddGroup => {
             String::from("To keep serving after a crash, run a second group of each role.")
         }
         Remedy::AddPreStopHook { .. } => format!(
-            "Give requests {SLEEP_SECONDS}s to end before a pod stops, or raise both times for \
-             longer ones. Put this into your manifest too, or an apply can remove it. {}",
+            "Add a preStop hook that gives requests {SLEEP_SECONDS}s to finish; for longer \
+             requests, raise both the sleep and the grace period. Add it to your manifest too, or \
+             the next apply can remove it. {}",
             if forecast.rolls_safely_once_annotated() {
-                "This starts a rollout, whose old pods still lack the hook:"
+                "This starts a rollout, in which the old pods still stop without the hook:"
             } else {
-                "Choose the time, because this starts a rollout that can stop the model or wait \
-                 for room:"
+                "Run this in a maintenance window, because it starts a rollout that can stop the \
+                 model or wait for capacity:"
             }
         ),
     }
 }
 
-fn annotation_advice(when: CapacityCondition, changes: &[Change]) -> String {
-    let is_first = changes.contains(&Change::AddPolicies);
+fn annotation_advice(when: CapacityCondition, changes: &[PolicyChange]) -> String {
+    let is_first = changes.contains(&PolicyChange::AddPolicies);
     let mut text = String::from(match (when, is_first) {
-        (CapacityCondition::Now, true) => "Add the policies that fit this room",
-        (CapacityCondition::WithCapacity, true) => "If there is room, add these policies",
-        (CapacityCondition::WithoutCapacity, true) => "If there is no room, add these policies",
+        (CapacityCondition::Now, true) => "Add the recommended policies for this cluster",
+        (CapacityCondition::WithCapacity, true) => "With free capacity, add these policies",
+        (CapacityCondition::WithoutCapacity, true) => "On a full cluster, add these policies",
         (CapacityCondition::Now, false) => "Change the policies",
-        (CapacityCondition::WithCapacity, false) => "If there is room, change the policies",
-        (CapacityCondition::WithoutCapacity, false) => "If there is no room, change the policies",
+        (CapacityCondition::WithCapacity, false) => "With free capacity, change the policies",
+        (CapacityCondition::WithoutCapacity, false) => "On a full cluster, change the policies",
     });
     if !is_first {
         let purposes = Vec::from_iter(changes.iter().copied().map(purpose));
@@ -278,42 +291,49 @@ fn annotation_advice(when: CapacityCondition, changes: &[Change]) -> String {
     }
     for change in changes {
         match *change {
-            Change::WaitForReplacement { seconds } if !is_first || seconds > WAIT_SECONDS => {
-                text += &format!(". Your drains must be allowed to take {}", age(seconds));
+            PolicyChange::WaitForReplacement { seconds } if !is_first || seconds > WAIT_SECONDS => {
+                text += &format!(
+                    ". Set the timeout of your drains to at least {}",
+                    age(seconds)
+                );
             }
-            Change::RollInPlace => text += ". A rollout then stops each old group first",
+            PolicyChange::RollInPlace => text += ". A rollout then stops each old group first",
             _ => {}
         }
     }
-    text + ". No pod restarts:"
+    text + ". This restarts no pod:"
 }
 
-fn purpose(change: Change) -> &'static str {
+fn purpose(change: PolicyChange) -> &'static str {
     match change {
-        Change::AddPolicies => "groups recover from hangs and lost nodes",
-        Change::LimitEvictions => "drains stop one group at a time",
-        Change::AllowEviction => "a drain can end",
-        Change::WaitForReplacement { .. } => "a drain waits until a new group serves",
-        Change::Surge => "a rollout starts a new group first",
-        Change::RollInPlace => "a rollout can end under Kueue",
-        Change::UpdateOneSlice => "the slices roll one after the other",
+        PolicyChange::AddPolicies => "groups recover from hangs and lost nodes",
+        PolicyChange::LimitEvictions => "drains stop one group at a time",
+        PolicyChange::AllowEviction => "a drain can finish",
+        PolicyChange::WaitForReplacement { .. } => "a drain waits until a new group serves",
+        PolicyChange::Surge => "a rollout starts a new group first",
+        PolicyChange::RollInPlace => "a rollout can finish under Kueue",
+        PolicyChange::UpdateOneSlice => "slices are updated one at a time",
     }
 }
 
-/// Says how to make a change without the annotation.
-fn edit(change: Change) -> String {
+/// Returns the instruction for making a change directly in the spec.
+fn edit(change: PolicyChange) -> String {
     match change {
-        Change::AddPolicies => "Set failurePolicy, disruptionPolicy and capacityPolicy".into(),
-        Change::LimitEvictions | Change::AllowEviction => {
+        PolicyChange::AddPolicies => {
+            "Set failurePolicy, disruptionPolicy and capacityPolicy".into()
+        }
+        PolicyChange::LimitEvictions | PolicyChange::AllowEviction => {
             "In the disruptionPolicy, replace minAvailable with maxUnavailable: 1".into()
         }
-        Change::WaitForReplacement { seconds } => format!(
-            "In each role without sub-roles, Kueue or restartPolicy None, set \
-             disruptionPolicy.waitForReplacementSeconds to {seconds} and allow drains that time"
+        PolicyChange::WaitForReplacement { seconds } => format!(
+            "In each role that does not use sub-roles, Kueue or restartPolicy: None, set \
+             disruptionPolicy.waitForReplacementSeconds to {seconds}, and let drains take that long"
         ),
-        Change::Surge => "Set maxSurge: 1 and maxUnavailable: 0 in each role and sub-role".into(),
-        Change::RollInPlace => "Set maxSurge: 0 and maxUnavailable: 1".into(),
-        Change::UpdateOneSlice => "Set maxConcurrentSliceUpdates: 1".into(),
+        PolicyChange::Surge => {
+            "Set maxSurge: 1 and maxUnavailable: 0 in each role and sub-role".into()
+        }
+        PolicyChange::RollInPlace => "Set maxSurge: 0 and maxUnavailable: 1".into(),
+        PolicyChange::UpdateOneSlice => "Set maxConcurrentSliceUpdates: 1".into(),
     }
 }
 
@@ -344,7 +364,8 @@ fn command(remedy: &Remedy, target: &str, has_overrides: bool) -> Vec<String> {
     }
 }
 
-/// Returns `start`, and a line for each item. A comma follows each but the last, which gets `end`.
+/// Returns `start` followed by one line per item. The last item ends with `end`, and every other
+/// item with a comma.
 fn with_items(start: String, items: &[String], end: &str) -> Vec<String> {
     let mut lines = vec![start];
     for (index, item) in items.iter().enumerate() {

@@ -19,7 +19,7 @@ fn offline(manifest: &Manifest) -> WithForecast<Value> {
 }
 
 fn text(manifest: &Manifest) -> String {
-    offline(manifest).render("Report\n".to_owned(), 200, Colors::default())
+    offline(manifest).render("Report\n".to_owned(), 250, Colors::default())
 }
 
 /// Returns the quoted argument of each command that starts with `start`, as a shell would pass it.
@@ -35,15 +35,15 @@ fn forecast_follows_the_report() {
 Report
 
 If this happened once the manifest is applied:
-  Node drain   With room: Down until a new group has loaded the model. Without room: Down until the node returns or another is added.
+  Node drain   With free capacity: Down until a new group has loaded the model. Without it: Down until the node returns or a node is added.
   Rollout      Down until a new group has loaded the model.
   Crash        Down until a new group has loaded the model.
-  Lost node    Down until the node returns or is deleted.
-  Requests     No preStop hook: a stop can cut off running requests, at the latest after 30s.
-Room for one more group of each role: unknown. The nodes and pods of the cluster were not read. That needs permission to list them, and an answer within 3s.
+  Lost node    Down until the node returns or its Node object is deleted.
+  Requests     No preStop hook: stopping a pod can cut off its requests. The grace period is 30s.
+Free capacity for one more group of each role: unknown. The cluster's nodes and pods were not listed. The estimate needs permission to list them, and a response within 3s.
 Time to load the model: unknown.
 To improve this:
-  - If there is room, add these policies. No pod restarts:
+  - With free capacity, add these policies. This restarts no pod:
       kubectl annotate lws/llm -n demo leaderworkerset.sigs.k8s.io/overrides='{
         failurePolicy: {startupDeadlineSeconds: 3600},
 ";
@@ -80,8 +80,8 @@ fn set_with_the_annotation_gets_a_command_that_keeps_its_keys() {
     manifest.object["metadata"]["annotations"] = json!({OVERRIDES: overrides});
     let text = text(&manifest);
     let expected = "\
-To improve this (the annotation overrides wins over the same field in the spec):
-  - If there is room, change the policies, so that a drain waits until a new group serves, and a rollout starts a new group first. Your drains must be allowed to take 12m. No pod restarts:
+To improve this (fields in the overrides annotation take precedence over the spec):
+  - With free capacity, change the policies, so that a drain waits until a new group serves, and a rollout starts a new group first. Set the timeout of your drains to at least 12m. This restarts no pod:
       kubectl annotate --overwrite lws/llm -n demo leaderworkerset.sigs.k8s.io/overrides='{
         failurePolicy: {startupDeadlineSeconds: 3600},
         disruptionPolicy: {waitForReplacementSeconds: 720},
@@ -99,14 +99,14 @@ fn hook_comes_with_a_warning_unless_its_rollout_keeps_serving() {
         let mut manifest = lws_manifest("v1", PROBED);
         manifest.object["spec"]["replicas"] = json!(replicas);
         let text = text(&manifest);
-        assert_eq!(text.contains("Choose the time"), is_warned, "{text}");
+        assert_eq!(text.contains("maintenance window"), is_warned, "{text}");
     }
 }
 
 #[test]
-fn advice_to_add_nodes_says_why_the_free_room_does_not_count() {
+fn advice_to_add_nodes_says_why_the_free_capacity_does_not_count() {
     let mut report = offline(&lws_manifest("v1", PROBED));
-    let reason = "The free room is on a node of this set";
+    let reason = "The free capacity is on a node that this set uses";
     let text = report.render(String::new(), 200, Colors::default());
     assert!(
         text.contains("Add nodes") && !text.contains(reason),

@@ -84,7 +84,8 @@ impl Filter {
         Ok(sources)
     }
 
-    /// Returns `None` if the previous instance is requested and there is none.
+    /// Returns the log source for a container, or `None` if `--previous` is set and the container
+    /// has not restarted.
     fn source(&self, pod: &Pod, container: &str) -> Option<Source> {
         let status = container_status(pod, container);
         let has_run =

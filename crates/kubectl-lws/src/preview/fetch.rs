@@ -34,7 +34,7 @@ pub struct DryRun {
     pub old: Option<Value>,
     /// The object as it would be stored, or the rejection message.
     pub new: Result<Value, String>,
-    /// The warnings of admission for the dry run.
+    /// The admission warnings that the dry run returned.
     pub warnings: Vec<String>,
 }
 

@@ -1,7 +1,7 @@
 //! The result of a preview. These types define the JSON and YAML output.
 
 use anyhow::Result;
-use lws_core::forecast::restart::comparable_spec;
+use lws_core::forecast::restart::normalize;
 use lws_core::model::state;
 use serde::Serialize;
 use serde_json::Value;
@@ -87,9 +87,10 @@ impl Report {
 
 /// Returns the paths of changed fields directly under `spec` and `spec.leaderWorkerTemplate`.
 pub(super) fn changes(old: &Value, new: &Value) -> Vec<String> {
-    // A typed client or webhook, such as upstream's, stores a manifest in another form. Test:
-    // `another_form_of_the_same_template_is_no_change`.
-    let [old, new] = [old, new].map(|set| comparable_spec(set.get("spec").unwrap_or(&Value::Null)));
+    // Normalize both specs, because a typed client or webhook can serialize the same template
+    // differently.
+    // Test: `another_form_of_the_same_template_is_no_change`.
+    let [old, new] = [old, new].map(|set| normalize(set.get("spec").unwrap_or(&Value::Null)));
     let mut paths = Vec::new();
     for (path, pointer) in [
         ("spec", ""),

@@ -50,7 +50,7 @@ pub async fn check(
                 warnings.push(warning);
             }
         }
-        // Like the controller, do without this check if the quotas cannot be read.
+        // Like the controller, skip the quota check if the ResourceQuotas cannot be listed.
         let quotas = Api::<ResourceQuota>::namespaced(cluster.client.clone(), &lws.key().namespace);
         if let Ok(list) = quotas.list(&ListParams::default()).await
             && let Some(message) =
@@ -63,7 +63,8 @@ pub async fn check(
 }
 
 fn is_caused_by_template(code: u16, denial: ApiDenial) -> bool {
-    // A ServiceAccount, RuntimeClass or PriorityClass may be applied together with the manifest.
+    // A missing ServiceAccount, RuntimeClass or PriorityClass is not a template error, because it
+    // may be applied together with the manifest.
     if code == 403 && denial == ApiDenial::MissingDependency {
         return false;
     }

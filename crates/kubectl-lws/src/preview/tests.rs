@@ -29,7 +29,7 @@ fn annotated(mut manifest: Manifest, key: &str, value: &str) -> Manifest {
     manifest
 }
 
-/// When the forecast expects the model to be down during a rollout.
+/// Under which condition the forecast expects an outage during a rollout.
 #[derive(Debug, PartialEq)]
 enum Outage {
     Never,
@@ -127,7 +127,7 @@ fn only_fields_of_the_revision_restart_the_pods_of_roles() {
 }
 
 #[test]
-fn moving_the_placement_of_a_role_to_the_field_restarts_no_pod() {
+fn switching_a_role_from_the_placement_annotation_to_the_field_restarts_no_pod() {
     let mut old = ds_manifest("v1", "", "", "");
     old.object["spec"]["roles"][0]["metadata"] =
         json!({"annotations": {EXCLUSIVE_TOPOLOGY: "rack"}});

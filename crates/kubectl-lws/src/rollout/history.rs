@@ -41,14 +41,14 @@ pub struct Arguments {
 
 /// The revisions of a LeaderWorkerSet or DisaggregatedSet.
 pub struct History {
-    /// Oldest first.
+    /// The stored revisions, oldest first.
     entries: Vec<Entry>,
-    /// The templates in the current spec. They have no entry if they failed the controller's dry
-    /// run.
+    /// The templates in the current spec. If they failed the controller's dry run, they are not in
+    /// `entries`.
     live: Value,
     /// Groups below this index are not updated.
     partition: i32,
-    /// Whether the rollout is paused. The patch of every entry ends the pause.
+    /// Whether the rollout is paused. Rolling back to any revision also resumes it.
     is_paused: bool,
 }
 
@@ -57,7 +57,7 @@ pub struct History {
 #[serde(rename_all = "camelCase")]
 struct Entry {
     revision: i64,
-    /// The revision label of its pods.
+    /// The value of the revision label on this revision's pods.
     hash: String,
     is_current: bool,
     is_in_use: bool,
@@ -224,8 +224,8 @@ impl History {
     }
 }
 
-/// Returns the top-level key of `yaml`, such as a role's name, inside which a hunk starts. Returns
-/// `None` if `header` is not a hunk header, or if the hunk starts with the key.
+/// Returns the top-level key of `yaml`, such as a role's name, that contains the start of a diff
+/// hunk. Returns `None` if `header` is not a hunk header, or if the hunk already shows the key.
 fn enclosing_key<'a>(yaml: &'a str, header: &str) -> Option<&'a str> {
     let (start, _) = header.strip_prefix("@@ -")?.split_once(',')?;
     let start: usize = start.parse().ok()?;

@@ -1,4 +1,5 @@
-//! Formats the command that lets a rollout continue if it waits for the capacity of its old groups.
+//! Formats the command that unblocks a rollout whose new groups need the capacity of its old
+//! groups.
 
 use jiff::Timestamp;
 use json_patch::Patch;

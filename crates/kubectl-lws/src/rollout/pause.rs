@@ -1,6 +1,7 @@
-//! Pauses and resumes sets of both kinds, and explains why a rollout stands still.
+//! Pauses and resumes sets of both kinds, and explains why a rollout is not progressing.
 //!
-//! A pause is an annotation, which clients with upstream's API types preserve.
+//! The pause is stored in an annotation, because clients that use upstream's API types would drop
+//! an unknown field.
 
 use anyhow::{Result, bail};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -71,8 +72,8 @@ impl PauseState {
 
     /// Plans the patch that lets a rollout continue down to the partition `requested`.
     ///
-    /// A pause can be on top of a canary. Ending it keeps the partition of the spec unless another
-    /// one is requested, so a second `resume` is needed to update all groups.
+    /// If the set is both paused and partitioned, resuming keeps the partition unless another one
+    /// is requested. A second `resume` then updates all groups.
     pub fn resume(&self, requested: i32) -> Result<Update> {
         let (name, current) = (&self.name.name, self.partition.unwrap_or(0));
         if requested > 0 && self.partition.is_none() {
@@ -113,11 +114,11 @@ impl PauseState {
         };
         let namespace = self.metadata.namespace.as_deref().unwrap_or_default();
         let set = self.name.to_args(namespace);
-        bail!("it is paused{extent}; run `kubectl lws rollout resume {set}` first")
+        bail!("its rollout is paused{extent}; run `kubectl lws rollout resume {set}` first")
     }
 
-    /// Adds the annotation, or its removal, to a merge patch, and makes that depend on the version
-    /// of the set from which it was derived.
+    /// Extends a merge patch to set or remove the pause annotation. Also adds the UID and
+    /// `resourceVersion`, so that the patch fails if the set has changed.
     fn update(&self, pauses: bool, mut patch: Value, summary: String) -> Update {
         let (key, value) = match self.name.kind {
             Kind::LeaderWorkerSet => state::encode_lws_paused(),
@@ -163,7 +164,8 @@ pub fn describe_stop(object: &LeaderWorkerSet, workload: Option<&Meta>) -> Optio
     None
 }
 
-/// Names what blocks all or part of a rollout at the user's request.
+/// Explains why a DisaggregatedSet's rollout waits, if it is paused or if slices are waiting
+/// because of `maxConcurrentSliceUpdates`.
 pub fn describe_wait(object: &DisaggregatedSet) -> Option<String> {
     if PauseState::of_ds(&object.metadata).is_paused {
         return Some(PAUSED.to_owned());
@@ -172,8 +174,11 @@ pub fn describe_wait(object: &DisaggregatedSet) -> Option<String> {
     let indexes: Vec<String> = waiting.iter().map(ToString::to_string).collect();
     match indexes.as_slice() {
         [] => None,
-        [index] => Some(format!("slice {index} waits for its turn")),
-        _ => Some(format!("slices {} wait for their turn", indexes.join(", "))),
+        [index] => Some(format!("slice {index} waits for other slices to update")),
+        _ => Some(format!(
+            "slices {} wait for other slices to update",
+            indexes.join(", ")
+        )),
     }
 }
 
@@ -267,11 +272,15 @@ mod tests {
         for (paused, waiting, expected) in [
             ("false", &[][..], None),
             ("true", &[][..], Some(PAUSED)),
-            ("false", &[2][..], Some("slice 2 waits for its turn")),
+            (
+                "false",
+                &[2][..],
+                Some("slice 2 waits for other slices to update"),
+            ),
             (
                 "false",
                 &[1, 2][..],
-                Some("slices 1, 2 wait for their turn"),
+                Some("slices 1, 2 wait for other slices to update"),
             ),
         ] {
             assert_eq!(describe_wait(&ds(paused, waiting)).as_deref(), expected);

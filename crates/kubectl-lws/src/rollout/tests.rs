@@ -32,7 +32,7 @@ fn waiting(message: &str) -> Progress {
 }
 
 #[test]
-fn rollout_that_waits_for_a_move_says_so() {
+fn rollout_that_waits_for_a_surge_eviction_says_so() {
     let wait = json!({
         "type": RECONCILING, "status": "True", "reason": WAITING_FOR_SURGE_EVICTION, "message": "It waits",
         "observedGeneration": 2, "lastTransitionTime": "2026-01-01T00:00:00Z",

@@ -23,7 +23,8 @@ struct Child {
     ready_groups: usize,
 }
 
-/// Returns a message if the pods form fewer ready groups than desired, or a scaler has changed.
+/// Returns a message if the pods form fewer ready groups than desired, or if a role has not yet
+/// been scaled to its scaler's `replicas`.
 pub(super) async fn shortfall(cluster: &Cluster, name: &ObjectName) -> Result<Option<String>> {
     match compare(cluster, name).await {
         Err(kube::Error::Api(status)) if status.code == 403 => {
@@ -73,8 +74,7 @@ async fn compare(cluster: &Cluster, name: &ObjectName) -> kube::Result<Option<St
     Ok(scalers.iter().find_map(unapplied_scale))
 }
 
-/// Returns a message if the groups of a scaler's role differ from its replicas, in either
-/// direction.
+/// Returns a message if a role has more or fewer groups than its scaler's `spec.replicas`.
 fn unapplied_scale(scaler: &DisaggregatedSetRoleScaler) -> Option<String> {
     let (existing, desired) = (scaler.status.as_ref()?.replicas, scaler.spec.replicas);
     if existing == desired {

@@ -57,7 +57,7 @@ pub(super) fn check(
     Ok(())
 }
 
-/// Finds the earlier version of `item`. Only the items of a list with unique keys have one, because
+/// Finds the old version of `item` by its list key. Returns `None` if the list has no keys, because
 /// positions can shift.
 fn old_item<'a>(list_schema: &Value, old_list: &'a Value, item: &Value) -> Option<&'a Value> {
     let key = list_key(list_schema, item)?;

@@ -1,4 +1,5 @@
-//! Finds the reasons that several sets, groups or pods share, so that the text gives each once.
+//! Finds the causes that several sets, groups or pods share, so that each cause is printed only
+//! once.
 
 use std::collections::BTreeMap;
 
@@ -7,8 +8,7 @@ use lws_core::status::conditions::name_first_few;
 use super::reason::{Origin, Reason};
 use super::report::Report;
 
-/// The *subjects* of each cause that has not been printed yet: the names of the sets, groups or
-/// pods that it affects.
+/// Maps each cause that has not been printed yet to the names of the affected sets, groups or pods.
 pub struct Causes(BTreeMap<Origin, Vec<String>>);
 
 impl Causes {
@@ -25,7 +25,7 @@ impl Causes {
             }
             for group in &report.groups {
                 let title = group.title();
-                // Several sets can each have a group 0.
+                // Add the set's name if there are several sets, because each can have a group 0.
                 let subject = match reports {
                     [_] => title.clone(),
                     _ => format!("{title} of {set}"),
@@ -43,7 +43,8 @@ impl Causes {
         Self(causes)
     }
 
-    /// Returns `reason` and its other subjects, or `None` if its cause was taken before.
+    /// Returns the text of `reason`, followed by the other objects with the same cause. Returns
+    /// `None` if this cause was already returned.
     pub fn take(&mut self, subject: &str, reason: &Reason) -> Option<String> {
         let subjects = self.0.remove(&reason.origin(subject))?;
         Some(match subjects.as_slice() {

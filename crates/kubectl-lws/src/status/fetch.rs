@@ -40,7 +40,7 @@ pub async fn roles(cluster: &Cluster, name: &ObjectName) -> Result<DsReport> {
         .with_context(|| format!("cannot read {name}"))?;
     let children = cluster.list::<LeaderWorkerSet>(&name.selector()).await?;
     let related = list_related(cluster).await?;
-    // A snapshot has a copy of all nodes and events, so only one is kept at a time.
+    // Build the reports one at a time, because each snapshot holds a copy of all nodes and events.
     let mut sets = Vec::new();
     for object in children {
         sets.push(report(&fetch_snapshot(cluster, object, &related).await?));

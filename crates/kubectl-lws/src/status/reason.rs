@@ -1,4 +1,4 @@
-//! The type of the explanations that `reasons` finds.
+//! Defines [`Reason`], the explanation of why a set, group or pod is not ready.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_core::model::Cause;
@@ -11,7 +11,8 @@ use serde::Serialize;
 #[serde(transparent)]
 pub struct Reason {
     pub text: String,
-    /// Reasons with the same origin are shown once. Without one, their texts must be equal.
+    /// The key that identifies reasons with the same cause, which are shown once. If it is `None`,
+    /// the text is the key.
     #[serde(skip)]
     origin: Option<Origin>,
 }
@@ -20,11 +21,12 @@ pub struct Reason {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Origin {
     Pod(Cause),
-    /// The API server rejects an object, for this [`lasting_reason`].
+    /// The API server rejected an object. Holds the message without the pod's name, from
+    /// [`lasting_reason`].
     Denial(String),
     /// A condition with this reason and message.
     Condition(String, String),
-    /// A text without the name of its subject.
+    /// The text of the reason, without the name of the affected object.
     Text(String),
 }
 
@@ -56,7 +58,8 @@ impl Reason {
         Self { text, origin }
     }
 
-    /// Returns whether this reason in the report of a child covers a `condition` of its parent.
+    /// Returns whether this reason, reported by a child LeaderWorkerSet, already explains a
+    /// `condition` of its DisaggregatedSet.
     pub fn explains(&self, condition: &Condition) -> bool {
         match &self.origin {
             Some(Origin::Condition(reason, _)) => *reason == condition.reason,

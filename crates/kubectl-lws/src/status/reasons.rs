@@ -41,8 +41,8 @@ use crate::rollout::pause::describe_stop;
 
 /// The condition that reports whether the gang scheduling objects exist.
 const WORKLOAD_SCHEDULING: &str = "WorkloadSchedulingCreated";
-/// The age up to which a refused eviction is shown. The manager updates a repeated event every 5
-/// minutes.
+/// How long a refused eviction is shown. This exceeds the 5 minutes after which the manager updates
+/// a repeated event.
 const RECENT_REFUSAL: SignedDuration = SignedDuration::from_mins(6);
 
 /// Returns the problems that affect the whole LeaderWorkerSet.
@@ -52,7 +52,7 @@ pub fn lws(snapshot: &Snapshot) -> Vec<Reason> {
     if snapshot.lws.metadata.deletion_timestamp.is_some() {
         reasons.push("the LeaderWorkerSet is being deleted".into());
     }
-    reasons.extend(kept_by_finalizer("LeaderWorkerSet", &snapshot.lws.metadata));
+    reasons.extend(held_by_finalizer("LeaderWorkerSet", &snapshot.lws.metadata));
     reasons.extend(rejected_template(snapshot));
     for kind in [NODE_LOST, PODS_STUCK, RECREATION_DELAYED] {
         reasons.extend(find_true(snapshot.conditions(), kind).map(Reason::of_condition));
@@ -67,7 +67,7 @@ pub fn lws(snapshot: &Snapshot) -> Vec<Reason> {
             .map(|found| ("Deployment", &found.metadata)),
     };
     if let Some((kind, meta)) = workload {
-        reasons.extend(kept_by_finalizer(kind, meta));
+        reasons.extend(held_by_finalizer(kind, meta));
     }
     match workload {
         Some((kind, meta)) if !is_controlled_by(meta, &snapshot.lws.metadata) => {
@@ -89,13 +89,13 @@ pub fn lws(snapshot: &Snapshot) -> Vec<Reason> {
     }
     let workload = workload.map(|(_, meta)| Meta::filtered(meta));
     reasons.extend(describe_stop(&snapshot.lws, workload.as_ref()).map(Reason::from));
-    // Failed creations are reported with the object that is missing.
+    // Report only failed updates here. A failed creation is reported with the missing object.
     if let Some(condition) = find_true(snapshot.conditions(), REPLICA_FAILURE)
         && condition.reason == "FailedUpdate"
     {
         reasons.push(Reason::of_condition(condition));
     }
-    // A missing claim is reported with its pods.
+    // If a pod waits for a missing claim, skip this condition, because the pod reports that cause.
     let lacks_claim = |pod| as_cached(pod).is_some_and(|it| it.awaited_claim.is_some());
     if let Some(condition) = find_true(snapshot.conditions(), PROGRESSING)
         && condition.reason == UNSCHEDULABLE
@@ -123,13 +123,14 @@ pub fn lws(snapshot: &Snapshot) -> Vec<Reason> {
     reasons
 }
 
-/// Returns the error for which the API server has rejected the dry run of the template.
+/// Returns the API server's error if it rejected the template in the controller's dry run.
 fn rejected_template(snapshot: &Snapshot) -> Option<Reason> {
     let stalled = find_true(snapshot.conditions(), STALLED)?;
     (stalled.reason == TEMPLATE_REJECTED).then(|| Reason::of_condition(stalled))
 }
 
-/// Shortens the message of a condition by the scheduler's own, which is shown with the pods.
+/// Removes the scheduler's report from the message of a condition, because each pod already shows
+/// it.
 pub fn without_scheduler_report(message: &str) -> String {
     match message.split_once(SCHEDULER_REPORT) {
         Some((advice, _)) => advice.trim_end_matches(". ").to_owned(),
@@ -137,7 +138,8 @@ pub fn without_scheduler_report(message: &str) -> String {
     }
 }
 
-/// Explains which groups have yielded their nodes, or why none does for now.
+/// Names the groups that lws has just deleted to reclaim their capacity, or explains that
+/// reclaiming is in backoff.
 fn reclaiming(snapshot: &Snapshot) -> Option<String> {
     let lws = Lws::from(snapshot.lws.clone());
     let reclaimed: Vec<_> = reclaims::in_round(&lws, snapshot.now)
@@ -145,13 +147,15 @@ fn reclaiming(snapshot: &Snapshot) -> Option<String> {
         .collect();
     if !reclaimed.is_empty() {
         return Some(format!(
-            "group(s) {} yielded their nodes; their replacements are gated until no other group can yield",
+            "lws deleted group(s) {} to reclaim their capacity; their replacements stay gated \
+             until no other group can be reclaimed",
             reclaimed.join(", ")
         ));
     }
     let end = reclaims::backoff_end(&lws, snapshot.now)?;
     Some(format!(
-        "yielding completed no group in the last {} round(s); no group yields for {}s",
+        "the last {} attempt(s) to reclaim capacity got no group fully scheduled; lws reclaims no \
+         capacity for the next {}s",
         reclaims::read(&lws)?.unsuccessful_rounds,
         end.duration_since(snapshot.now).as_secs()
     ))
@@ -170,12 +174,12 @@ fn groups_without_domain(snapshot: &Snapshot) -> Option<String> {
         return None;
     }
     Some(format!(
-        "{groups} group(s) have no ComputeDomain, which needs the feature gate AutoComputeDomain, \
-         a container with GPUs, and a rollout since both"
+        "{groups} group(s) have no ComputeDomain; a group gets one only if it has a container \
+         with GPUs and was created while the feature gate AutoComputeDomain was enabled"
     ))
 }
 
-/// Explains why workers cannot use a Service of another tool that has the name of the set.
+/// Explains why the pods cannot use an existing Service that has the set's name but another owner.
 fn service_conflict(snapshot: &Snapshot) -> Option<String> {
     if snapshot.lws.spec.subdomain_policy() != SubdomainPolicy::Shared {
         return None;
@@ -283,7 +287,7 @@ pub fn group(snapshot: &Snapshot, index: &str, pods: &[&Pod], size: usize) -> Ve
     reasons
 }
 
-/// Names the finalizers that keep the deleted worker StatefulSet of a group.
+/// Names the finalizers that block the deletion of a group's worker StatefulSet.
 fn worker_sts_held_by_finalizer(snapshot: &Snapshot, index: &str) -> Option<Reason> {
     let name = snapshot.lws.name_any();
     snapshot
@@ -292,24 +296,24 @@ fn worker_sts_held_by_finalizer(snapshot: &Snapshot, index: &str) -> Option<Reas
         .map(|sts| &sts.metadata)
         .filter(|meta| label_value(meta, label::NAME) == name)
         .filter(|meta| label_value(meta, label::GROUP_INDEX) == index)
-        .find_map(|meta| kept_by_finalizer("StatefulSet", meta))
+        .find_map(|meta| held_by_finalizer("StatefulSet", meta))
 }
 
-/// Names the finalizers of a terminating object, if only those of other programs remain.
-fn kept_by_finalizer(kind: &str, meta: &ObjectMeta) -> Option<Reason> {
+/// Names the finalizers of a terminating object, if it is held only by other programs' finalizers.
+fn held_by_finalizer(kind: &str, meta: &ObjectMeta) -> Option<Reason> {
     if !Meta::filtered(meta).stalls_collection() {
         return None;
     }
     let name = meta.name.as_deref()?;
     let finalizers = meta.finalizers.as_ref()?.join(", ");
-    Some(format!("{kind} {name} is terminating, and kept by the finalizer {finalizers}").into())
+    Some(format!("{kind} {name} is terminating, and held by the finalizer {finalizers}").into())
 }
 
 /// Explains why a group has fewer pods than its size.
 fn missing_workers(snapshot: &Snapshot, leader: &model::Pod) -> Reason {
     let lws = &snapshot.lws;
     if leader.meta.is_terminating() {
-        // A Hash key is never reused, so no group takes the place of a Hash leader.
+        // Only an Ordinal group is recreated under the same index. A Hash key is never reused.
         let is_desired = |index| i64::from(index) < i64::from(lws.spec.replicas());
         let is_recreated = lws.metadata.deletion_timestamp.is_none()
             && lws.spec.group_identity() == GroupIdentity::Ordinal
@@ -323,7 +327,8 @@ fn missing_workers(snapshot: &Snapshot, leader: &model::Pod) -> Reason {
     }
     let owner = ExpectedController::of(Kind::Pod, &leader.meta);
     let ownership = |sts: &StatefulSet| classify(&Meta::filtered(&sts.metadata), &owner);
-    // Pre-releases of kubernetes-sigs/lws named the StatefulSet after the pod.
+    // Also look under the leader pod's name, which pre-releases of kubernetes-sigs/lws used for the
+    // StatefulSet.
     let named_after_pod = snapshot.stateful_set(&leader.key().name);
     let workers = named_after_pod
         .filter(|sts| ownership(sts) == Ownership::Owned)
@@ -379,15 +384,17 @@ pub fn pod(snapshot: &Snapshot, pod: &Pod) -> Option<Reason> {
             wait_reason(snapshot, pod).unwrap_or("the controller has reported no reason yet");
         return Some(format!("gated: {reason}").into());
     }
-    // The status of a pod on a lost node is out of date.
+    // Check the node first, because the status of a pod on a lost node is out of date.
     if let Some(text) = node_problem(snapshot, pod) {
         return Some(text.into());
     }
-    // Only the pod's events tell a missing sandbox from an image pull.
+    // Leave `NoSandbox` to the checks below, because only the pod's events distinguish a missing
+    // sandbox from an image pull.
     if let Some(cause) = Cause::of(&cached)
         && cause != Cause::NoSandbox
     {
-        // The scheduler's own message also has the counts, and the nodes that the pod cannot use.
+        // For an unschedulable pod, show the scheduler's full message, which includes the node
+        // counts.
         let text = match (&cause, condition(&status, "PodScheduled")) {
             (Cause::Unschedulable(_), Some(found)) => {
                 format!(
@@ -418,7 +425,8 @@ fn unhealthy_device(pod: &Pod) -> Option<String> {
     containers.find(|it| it.allocated_resources_status.is_some())?;
     let pod = as_cached(pod)?;
     Some(format!(
-        "device {} of pod {} on node {} is reported as Unhealthy. lws deletes no pod for that",
+        "device {} of pod {} on node {} is reported as Unhealthy. lws does not delete pods for \
+         this reason",
         pod.unhealthy_device.as_ref()?,
         pod.key().name,
         pod.node
@@ -432,7 +440,7 @@ fn terminating(snapshot: &Snapshot, pod: &Pod, cached: &model::Pod) -> String {
     }
     if cached.awaits_only_finalizers && !pod.finalizers().is_empty() {
         return format!(
-            "terminating, and kept by the finalizer {}",
+            "terminating, and held by the finalizer {}",
             pod.finalizers().join(", ")
         );
     }
@@ -444,7 +452,8 @@ fn terminating(snapshot: &Snapshot, pod: &Pod, cached: &model::Pod) -> String {
     }
 }
 
-/// Returns the latest reason that the controller has reported for the gate of a leader.
+/// Returns the message of the latest event that explains why a leader still has its scheduling
+/// gate.
 fn wait_reason<'a>(snapshot: &'a Snapshot, leader: &Pod) -> Option<&'a str> {
     let explains_wait = |event: &&Event| {
         let reason = event.reason.as_deref().unwrap_or_default();
@@ -456,7 +465,7 @@ fn wait_reason<'a>(snapshot: &'a Snapshot, leader: &Pod) -> Option<&'a str> {
     events.into_iter().rfind(explains_wait)?.message.as_deref()
 }
 
-/// Explains why no scheduler has reported on a pod that has no node and no scheduling gate.
+/// Returns advice for an ungated pod that has no node, and on which no scheduler has reported yet.
 fn unscheduled(pod: &Pod, cached: &model::Pod) -> Option<String> {
     if cached.is_bound() || cached.phase == Phase::Failed {
         return None;

@@ -11,11 +11,12 @@ use crate::output::{Cell, Colors, Style, Table, age, shortened, wrap};
 /// The options of the text output.
 #[derive(Clone, Copy, Debug)]
 pub struct View {
-    /// Whether to add columns, to keep each row on one line, and to repeat a shared cause.
+    /// Whether `-o wide` is set. It adds columns, keeps rows on one line, and repeats shared
+    /// causes.
     pub is_wide: bool,
     /// The columns to which messages are wrapped.
     pub width: usize,
-    /// Whether the rows of pods are shortened to that width. In a pipe, they stay whole.
+    /// Whether stdout is a terminal. Only then are the rows of pods shortened to `width`.
     pub is_terminal: bool,
     pub colors: Colors,
 }
@@ -38,7 +39,8 @@ impl View {
         }
     }
 
-    /// Returns the text for the `reason` of `subject`, unless its cause has been shown.
+    /// Returns the text of `reason`, or `None` if the same cause was already shown for another
+    /// object.
     fn explain(self, causes: &mut Causes, subject: &str, reason: &Reason) -> Option<String> {
         if self.is_wide {
             return Some(reason.text.clone());
@@ -114,7 +116,8 @@ fn tree(report: &Report, causes: &mut Causes, view: View) -> String {
     for (position, group) in report.groups.iter().enumerate() {
         rows(&mut table, group, position == last, causes, view);
     }
-    // The name of every pod starts with that of its set, which is in the heading.
+    // If rows are too long, abbreviate the set's name in the pod names. The heading already shows
+    // it.
     let prefix = format!("─ {}-", report.summary.name);
     if view.is_terminal && !view.is_wide && table.shorten(view.width, &prefix, "─ …-") {
         table.text(Style::Plain, "Use -o wide for whole rows.");

@@ -37,7 +37,7 @@ pub struct Summary {
     /// The value of `spec.groupIdentity`: `Ordinal` or `Hash`. A DisaggregatedSet has none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub identity: Option<String>,
-    /// See [`state_word`].
+    /// The value of `status.state`, or `Unknown` if it is not set.
     pub state: String,
     pub desired: i32,
     pub ready: i32,
@@ -57,7 +57,8 @@ pub struct Report {
     pub summary: Summary,
     /// The desired revision hash.
     pub revision: String,
-    /// The partition in the spec. That of the leader StatefulSet changes in every rollout.
+    /// The partition in the set's spec. It differs from the leader StatefulSet's partition, which
+    /// the controller changes during every rollout.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub partition: Option<i32>,
     /// The reason and message of the condition `SurgeEviction`.
@@ -70,7 +71,7 @@ pub struct Report {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_unavailable_patch: Option<Patch>,
     pub groups: Vec<Group>,
-    /// The number of further desired groups, which have no pods and are not listed.
+    /// The number of desired groups that have no pods and are omitted from `groups`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub omitted_groups: Option<usize>,
     /// The latest failures of groups, newest first.
@@ -98,10 +99,11 @@ pub struct Group {
     /// Remaining recreations under `maxGroupRestarts`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub budget_left: Option<i32>,
-    /// The part that the group plays in a move, if any.
+    /// Whether the group is being evicted or is the surge group, during a surge eviction.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub surge_eviction_role: Option<SurgeEvictionRole>,
-    /// Whether the group is exhausted by `maxGroupRestarts` or a `FailGroup` rule.
+    /// Whether lws has stopped recreating the group, because of `maxGroupRestarts` or a `FailGroup`
+    /// rule.
     pub is_exhausted: bool,
     /// Seconds until the group is recreated.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -114,19 +116,19 @@ pub struct Group {
 }
 
 impl Group {
-    /// Returns the name under which the text shows the group.
+    /// Returns the group's name in the text output.
     pub fn title(&self) -> String {
         format!("group {}", shortened(&self.index))
     }
 }
 
-/// The part that a group plays in a move.
+/// The role of a group in a surge eviction, which starts a replacement before it evicts a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, strum::Display)]
 #[strum(serialize_all = "lowercase")]
 pub enum SurgeEvictionRole {
     /// An eviction of the group has been requested.
     Leaving,
-    /// The group was added so that another one can leave.
+    /// The group was added to serve in place of a group that is being evicted.
     Surge,
 }
 
@@ -150,7 +152,7 @@ pub struct Member {
 
 pub fn summary(object: &LeaderWorkerSet) -> Summary {
     let status = object.status.clone().unwrap_or_default();
-    // Without `minReadySeconds`, the number would only repeat that of the ready groups.
+    // Without `minReadySeconds`, omit the available count, because it equals the ready count.
     let available = if object.spec.min_ready_seconds.is_some() {
         Some(status.available_replicas)
     } else {
@@ -245,8 +247,8 @@ pub fn report(snapshot: &Snapshot) -> Report {
     }
 }
 
-/// Returns the groups that take part in a move, by their `group-index` label. The leader workload
-/// asks for `eviction_surge` additional groups.
+/// Returns the evicted groups and their surge groups, keyed by `group-index` label.
+/// `eviction_surge` is the number of surge groups that the leader workload has for evictions.
 fn surge_eviction_roles(
     snapshot: &Snapshot,
     eviction_surge: u32,
@@ -262,7 +264,7 @@ fn surge_eviction_roles(
         GroupIdentity::Ordinal => {
             leaders.retain(|leader| index(leader).parse().is_ok_and(|it: usize| it >= desired));
         }
-        // A Hash spare is the youngest group, until it has taken the place of the evicted one.
+        // With Hash identity, the surge groups are the newest groups beyond `replicas`.
         GroupIdentity::Hash => {
             leaders.retain(|leader| leader.metadata.deletion_timestamp.is_none());
             leaders.sort_by_key(|leader| leader.creation_timestamp());
@@ -339,8 +341,7 @@ fn group(
             .parse::<u64>()
             .unwrap_or(u64::MAX)
     });
-    // The report shows this count and explains a shortfall in it, also for a group that has no
-    // leader and therefore no `GroupView`.
+    // Count the ready pods directly, because a group without a leader has no `GroupView`.
     let ignored = IgnoredContainers::of(snapshot.lws.spec.failure_policy.as_ref());
     let cached = pods.iter().filter_map(|pod| reasons::as_cached(pod));
     let ready = cached.filter(|pod| ignored.is_up(pod)).count();

@@ -27,7 +27,8 @@ use crate::rollout::pause::describe_wait;
 /// The reason of the event for an old revision that cannot be scaled down yet. It is the only
 /// Normal event that explains why a rollout is not progressing.
 const DRAIN_BLOCKED: &str = "RevisionDrainBlocked";
-/// The reasons of the events whose cause, while it lasts, is in a condition or a child's report.
+/// The reasons of events that are not shown, because a condition or a child's report already shows
+/// the same problem.
 const REPEATED: [&str; 7] = [
     GROUP_FAILED,
     NODE_LOST,
@@ -44,22 +45,23 @@ const REPEATED: [&str; 7] = [
 pub struct DsReport {
     pub namespace: String,
     pub name: String,
-    /// The most urgent fact about the set, as one word.
+    /// The value of `status.state`, or `Unknown` if it is not set.
     pub state: String,
     /// Types of the conditions that are true.
     pub conditions: Vec<String>,
     /// Group counts of each role and sub-role.
     pub roles: Vec<ReplicaStatus>,
-    /// The reason why the DisaggregatedSet is failing or waiting, unless a child gives it.
+    /// Why the DisaggregatedSet is failing or waiting. `None` if a child's report already explains
+    /// it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// The pause or the limit on slices that blocks a rollout.
+    /// Why a rollout waits, if it is paused or limited by `maxConcurrentSliceUpdates`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wait: Option<String>,
     /// The JSON patch that raises `maxUnavailable`, if the rollout waits for capacity.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_unavailable_patch: Option<Patch>,
-    /// Why there are nodes that the pods of all roles avoid.
+    /// Explanations of the nodes that new pods of all roles avoid after failures.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub avoided_nodes: Vec<String>,
     /// The child LeaderWorkerSets.
@@ -128,8 +130,8 @@ impl DsReport {
     }
 }
 
-/// Explains why a DisaggregatedSet is failing or waiting, with the most serious cause first. A
-/// condition that it has from one of its child `sets` is left to the report of that child.
+/// Returns the most serious reason why a DisaggregatedSet is failing or waiting. Skips a condition
+/// that the report of one of the child `sets` already explains.
 fn reason(
     object: &DisaggregatedSet,
     conditions: &[Condition],
@@ -148,7 +150,8 @@ fn reason(
             return Some(without_scheduler_report(&failure.message));
         }
     }
-    // A child reports why it waits, but only the DisaggregatedSet knows the limits that hold it.
+    // Show only the advice from the `Progressing` message. The children report why they wait, but
+    // only the DisaggregatedSet knows which rollout limits to raise.
     if let Some(progressing) = find_true(conditions, PROGRESSING)
         && let Some(remedy) = conditional_remedy(&progressing.message)
     {
@@ -156,7 +159,8 @@ fn reason(
     }
     let mut events = events_for(events, &object.metadata);
     events.retain(|event| !REPEATED.contains(&event.reason.as_deref().unwrap_or_default()));
-    // Events outlive their cause, so only the latest counts, and only until the set is available.
+    // An event can outlive its cause, so use only the latest one, and only while the set is not
+    // available.
     if find_true(conditions, "Available").is_none()
         && let Some(event) = events.pop()
         && explains_delay(event)

@@ -1,4 +1,4 @@
-//! The objects of a LeaderWorkerSet as they were read, and lookups in them.
+//! Holds the objects that were read for one LeaderWorkerSet, with helpers to look them up.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +26,7 @@ pub struct Snapshot {
     pub services: Vec<Service>,
     /// All events of the namespace.
     pub events: Vec<Event>,
-    /// Empty if the user cannot list nodes.
+    /// All nodes. Empty if the user cannot list nodes.
     pub nodes: Vec<Node>,
     pub now: Timestamp,
 }

@@ -226,13 +226,13 @@ fn explains_a_rejected_template() {
     let mut snapshot = healthy();
     snapshot.lws.status = from_json(json!({"conditions": [stalled]}));
     assert_eq!(texts(&report(&snapshot).reasons), [message]);
-    // The manager is not to blame for the missing workload.
+    // The report must not blame the manager for the missing workload.
     snapshot.stateful_sets.clear();
     assert_eq!(texts(&report(&snapshot).reasons), [message]);
 }
 
 #[test]
-fn marks_the_spare_and_the_leaving_group_of_a_move() {
+fn labels_the_surge_group_and_the_leaving_group_of_a_surge_eviction() {
     let marked = json!({annotation::EVICTION_REQUESTED: "1970-01-01T00:00:50Z"});
     let eviction_surge = json!({annotation::SURGE_EVICTION_REPLICAS: "1"});
     let young = json!({"metadata": {"creationTimestamp": "1970-01-01T00:01:00Z"}});
@@ -248,7 +248,7 @@ fn marks_the_spare_and_the_leaving_group_of_a_move() {
         snapshot.stateful_sets[0].metadata.annotations = from_json(eviction_surge.clone());
         snapshot.deployment = from_json(json!({"metadata": {"annotations": eviction_surge}}));
         snapshot.pods = vec![
-            pod("spare", surge_group, "0", young.clone()),
+            pod("surge", surge_group, "0", young.clone()),
             pod(
                 "old",
                 old,
@@ -261,7 +261,7 @@ fn marks_the_spare_and_the_leaving_group_of_a_move() {
         for title in [
             format!("group {old} (leaving)"),
             format!("group {other}  "),
-            format!("group {surge_group} (spare)"),
+            format!("group {surge_group} (surge)"),
         ] {
             assert!(text.contains(&title), "{text}");
         }
@@ -269,7 +269,7 @@ fn marks_the_spare_and_the_leaving_group_of_a_move() {
 }
 
 #[test]
-fn explains_partial_groups_and_yields() {
+fn explains_partially_scheduled_groups_and_reclaims() {
     let with_status = |status: Value| {
         let mut snapshot = healthy();
         snapshot.lws.spec.capacity_policy = from_json(json!({"schedulingDeadlineSeconds": 60}));
@@ -278,14 +278,14 @@ fn explains_partial_groups_and_yields() {
     };
     let time = "1970-01-01T00:01:00Z";
     let reclaimed = with_status(json!({"reclaims": {"groups": [{"group": "0", "time": time}]}}));
-    assert_reason(&reclaimed, "group(s) 0 yielded their nodes");
+    assert_reason(&reclaimed, "deleted group(s) 0 to reclaim their capacity");
     let backoff = json!({"reclaims": {"unsuccessfulRounds": 1, "roundEndTime": time}});
-    assert_reason(&with_status(backoff), "no group yields for 80s");
+    assert_reason(&with_status(backoff), "no capacity for the next 80s");
     let partial = json!({"type": "Progressing", "status": "True", "reason": "GroupUnschedulable",
-        "message": "1 of them occupy room", "lastTransitionTime": time});
+        "message": "1 of them occupy capacity", "lastTransitionTime": time});
     assert_reason(
         &with_status(json!({"conditions": [partial]})),
-        "1 of them occupy room",
+        "1 of them occupy capacity",
     );
 }
 
@@ -357,7 +357,7 @@ fn explains_why_a_pod_is_not_ready() {
                 "deletionGracePeriodSeconds": 0,
                 "finalizers": ["example.com/job"],
             }}),
-            "kept by the finalizer example.com/job",
+            "held by the finalizer example.com/job",
         ),
         (
             json!({"status": {"phase": "Failed", "reason": "Evicted", "message": "low on memory", "conditions": []}}),
@@ -464,7 +464,7 @@ fn names_the_finalizer_that_keeps_a_worker_stateful_set() {
         snapshot.pods = pods;
         assert_reason(
             &snapshot,
-            "StatefulSet llm-0 is terminating, and kept by the finalizer example.com/hold",
+            "StatefulSet llm-0 is terminating, and held by the finalizer example.com/hold",
         );
     }
 }
@@ -691,7 +691,7 @@ fn names_an_unhealthy_device_of_a_ready_pod() {
 }
 
 #[test]
-fn shows_a_move_in_both_kinds_of_set_but_not_as_a_problem() {
+fn shows_a_surge_eviction_in_both_kinds_of_set_but_not_as_a_problem() {
     let detail = json!({"reason": "WaitingForReplacement", "message": "group llm-0"});
     let surge_eviction = merged(condition("SurgeEviction", "True"), detail);
     let mut snapshot = healthy();
@@ -706,7 +706,7 @@ fn shows_a_move_in_both_kinds_of_set_but_not_as_a_problem() {
         tree(&report, false),
         DsReport::new(&ds, &[], vec![report], snapshot.now).render(view(false)),
     ] {
-        let expected = "(Moving)\nWaitingForReplacement: group llm-0\n";
+        let expected = "(SurgeEviction)\nWaitingForReplacement: group llm-0\n";
         assert!(text.contains(expected), "{text}");
     }
 }

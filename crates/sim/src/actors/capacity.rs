@@ -6,7 +6,7 @@ use crate::apiserver::{Kind, Store};
 /// A limit on pods. Terminating pods count until they are gone.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Capacity {
-    /// There is always room.
+    /// Every pod fits.
     #[default]
     Unlimited,
     /// The nodes hold this many pods. Further pods stay Pending.

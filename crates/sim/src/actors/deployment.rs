@@ -321,20 +321,20 @@ impl Sync<'_> {
         let all = || self.replica_sets.iter();
         let sum = |count: fn(&Value) -> i64| all().map(|(_, rs)| count(rs)).sum::<i64>();
         let min = self.desired_replicas() - self.rollout_limits().0;
-        let surge_group = sum(replicas) - min - (replicas(new) - available(new));
-        if surge_group <= 0 {
+        let removable = sum(replicas) - min - (replicas(new) - available(new));
+        if removable <= 0 {
             return None;
         }
         let unavailable = |rs: &Value| (replicas(rs) - available(rs)).clamp(0, replicas(rs));
         let mut old = self.old();
         if let Some((key, rs)) = old.find(|(_, rs)| unavailable(rs) > 0) {
-            return self.resize(key, rs, replicas(rs) - unavailable(rs).min(surge_group));
+            return self.resize(key, rs, replicas(rs) - unavailable(rs).min(removable));
         }
-        let surge_group = surge_group.min(sum(available) - min);
+        let removable = removable.min(sum(available) - min);
         let mut old = self.old();
         let (key, rs) = old.find(|(_, rs)| replicas(rs) > 0)?;
-        (surge_group > 0)
-            .then(|| self.resize(key, rs, replicas(rs) - surge_group.min(replicas(rs))))
+        (removable > 0)
+            .then(|| self.resize(key, rs, replicas(rs) - removable.min(replicas(rs))))
             .flatten()
     }
 

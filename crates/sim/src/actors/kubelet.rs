@@ -52,7 +52,7 @@ pub enum GpuFault {
     HangsOnceReady,
 }
 
-/// The way in which an image that has worked fails every later start. Running pods are not
+/// How every new start fails for an image that used to start correctly. Running pods are not
 /// affected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ImageFault {

@@ -24,8 +24,9 @@ pub struct Preemption {
     violates_budget: bool,
 }
 
-/// Returns the possible preemptions. The scheduler prefers victims that their budgets can spare,
-/// and among those the lowest priority. Any of the equally good victims may be chosen.
+/// Returns the possible preemptions. The scheduler prefers victims whose PodDisruptionBudgets allow
+/// a disruption, and among those the lowest priority. Any of the equally good victims may be
+/// chosen.
 pub fn next(store: &Store) -> Vec<Preemption> {
     let mut preemptions = Vec::new();
     for (key, pod) in store.list(Kind::Pod) {

@@ -164,7 +164,8 @@ pub fn nominated_node(pod: &Value) -> Option<&str> {
     }
 }
 
-/// Counts the other pods for which `pod` must leave room on a node.
+/// Counts the other pods that are nominated for `node`, and for which `pod` must leave capacity
+/// free.
 fn nominations_against(store: &Store, pod: &Value, node: &str) -> i64 {
     let others = store.list(Kind::Pod).filter(|(_, other)| {
         nominated_node(other) == Some(node)

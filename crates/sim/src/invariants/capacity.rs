@@ -1,4 +1,4 @@
-//! The promises to users whose nodes cannot hold all of their groups.
+//! The properties that must hold if the nodes lack the capacity for all groups.
 
 use std::collections::BTreeMap;
 
@@ -38,7 +38,8 @@ pub fn check_commit(
     };
     let is_member = |pod: &Value| group_of(pod) == group_of(&commit.object);
     let is_unplaced = |pod: &Value| is_member(pod) && node_name(pod).is_none();
-    // A placed group yields only if it cannot serve, which a bad image shows in these scenarios.
+    // A scheduled group is reclaimed only if it cannot serve. In these scenarios, that means that
+    // it has a bad image.
     let is_broken = |pod: &Value| {
         is_member(pod)
             && !is_serving(pod)
@@ -48,20 +49,22 @@ pub fn check_commit(
     let pods = store.list(Kind::Pod).filter(|(_, pod)| is_member(pod));
     let lacks_pods = (pods.count() as i64) < group_size(&commit.object);
     if !lacks_pods && !versions(Kind::Pod).any(|pod| is_unplaced(pod) || is_broken(pod)) {
-        return Invariant::JustifiedPodDeletion
-            .fail(format!("{} yields although its group is whole", commit.key));
+        return Invariant::JustifiedPodDeletion.fail(format!(
+            "{} is reclaimed although its group is scheduled",
+            commit.key
+        ));
     }
     if let Some(lws) = lws_of(store, commit)
         && !versions(Kind::LeaderWorkerSet).any(|it| uid(it) == uid(lws) && has_deadline(it))
     {
         return Invariant::JustifiedPodDeletion
-            .fail(format!("{} yields without a deadline", commit.key));
+            .fail(format!("{} is reclaimed without a deadline", commit.key));
     }
     Ok(())
 }
 
-/// Checks that the manager creates and nominates no pod. A nomination would take room without the
-/// scheduler's checks.
+/// Checks that the manager creates and nominates no pod. A nomination would reserve capacity
+/// without the scheduler's checks.
 pub fn check_no_capacity_is_taken(commit: &Commit) -> Result<(), Violation> {
     if commit.key.kind != Kind::Pod || !is_by_manager(commit) {
         return Ok(());
@@ -83,8 +86,8 @@ pub fn lacks_capacity(store: &Store) -> bool {
 
 /// Checks that no replacement stays gated, and that as many groups serve as fit.
 ///
-/// The latter is promised if all sets have a deadline, and their groups have one size and can use
-/// any node of the same pool.
+/// The second check applies only if all sets have a scheduling deadline, and their groups have one
+/// size and can use any node of the same pool.
 pub fn check_converged(store: &Store) -> Result<(), Violation> {
     let sets = || store.list(Kind::LeaderWorkerSet);
     if let Some((key, _)) = sets().find(|(_, lws)| lws["status"]["reclaims"]["groups"].is_array()) {

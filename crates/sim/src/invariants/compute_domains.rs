@@ -1,4 +1,4 @@
-//! The promises about ComputeDomains: one exists from before its pods start until after they are
+//! The properties of ComputeDomains: each exists from before its pods start until after they are
 //! gone, and no longer.
 
 use std::collections::BTreeSet;

@@ -182,7 +182,8 @@ fn group_state(snapshot: &LwsSnapshot, index: i64, revision: &str) -> Option<Gro
     })
 }
 
-/// Returns the spare groups that a set may start: one per marked leader, up to `maxSurge` or 1.
+/// Returns how many surge groups a set may start for evictions: one per leader with the
+/// eviction-request annotation, up to `maxSurge` (at least 1).
 fn allowed_eviction_surge(snapshot: &LwsSnapshot) -> i32 {
     if !uses_surge_evictions(snapshot) {
         return 0;
@@ -206,15 +207,15 @@ fn stored_eviction_surge(snapshot: &LwsSnapshot) -> i64 {
     workload.map_or(0, state::surge_eviction_replicas).into()
 }
 
-/// Checks that spares are added only as [allowed](allowed_eviction_surge). They may outlast their
-/// marks.
+/// Checks that the plan adds surge groups for evictions only as [allowed](allowed_eviction_surge).
+/// An existing surge group may stay after its eviction request has ended.
 fn check_eviction_surge(snapshot: &LwsSnapshot, body: &Value) -> Result<(), Violation> {
     let (planned, allowed) = (
         eviction_surge(body),
         i64::from(allowed_eviction_surge(snapshot)),
     );
     if planned > allowed.max(stored_eviction_surge(snapshot)) {
-        return Invariant::MaxSurge.fail(format!("{planned} spares, {allowed} allowed"));
+        return Invariant::MaxSurge.fail(format!("{planned} surge groups, {allowed} allowed"));
     }
     Ok(())
 }
@@ -238,11 +239,12 @@ fn check_surge(snapshot: &LwsSnapshot, body: &Value) -> Result<(), Violation> {
     let revision = crate::actors::label(body, label::REVISION);
     let is_new = current.meta.label(label::REVISION) != revision;
     let scales = current.meta.annotation(annotation::REPLICAS) != desired.to_string();
-    let is_surge_eviction = stored_eviction_surge(snapshot) > 0;
-    if is_new || scales || is_surge_eviction || i64::from(current.replicas) <= replicas {
+    let has_eviction_surge = stored_eviction_surge(snapshot) > 0;
+    if is_new || scales || has_eviction_surge || i64::from(current.replicas) <= replicas {
         return Ok(());
     }
-    // Surge without room gives way to replacing the groups that do not serve in place.
+    // If the surge groups lack capacity, lws may remove them and replace the groups that do not
+    // serve in place.
     let serves = |i| group_state(snapshot, i, revision).is_some_and(|s| s.is_serving());
     if limits.max_unavailable == 0
         && (snapshot.lws.exceeds_quota() || !snapshot.pending.is_empty())
@@ -273,8 +275,9 @@ fn check_max_unavailable(snapshot: &LwsSnapshot, body: &Value) -> Result<(), Vio
         return Ok(());
     };
     let revision = crate::actors::label(body, label::REVISION);
-    // A spare goes once the pods of its index are ready, which the status of their StatefulSet may
-    // not show yet. The suite `surge_evictions` checks that against the stored pods.
+    // The surge group of an eviction is removed once the pods of the evicted index are ready, which
+    // the status of their StatefulSet may not show yet. The suite `surge_evictions` checks that
+    // against the stored pods.
     if stored_eviction_surge(snapshot) > 0 && current.meta.label(label::REVISION) == revision {
         return Ok(());
     }
@@ -353,7 +356,8 @@ fn sets_true(step: &Step, condition: &str) -> bool {
 fn check_available(snapshot: &LwsSnapshot, step: &Step) -> Result<(), Violation> {
     let desired = i64::from(snapshot.lws.spec.replicas());
     let ready = if uses_surge_evictions(snapshot) && sets_true(step, "SurgeEviction") {
-        // A spare counts too. The readiness gate makes a leader stand for its group.
+        // The surge group of an eviction counts too. Counting leaders is enough, because the
+        // readiness gate keeps a leader unready until its group is ready.
         let leaders = snapshot.leaders.iter();
         leaders.filter(|pod| pod.is_running_and_ready()).count()
     } else {

@@ -1,7 +1,7 @@
-//! The promises of `disruptionPolicy`, whichever client disrupts a pod.
+//! The properties of `disruptionPolicy`, which must hold whichever client disrupts a pod.
 //!
-//! They count pods and read the user's policy, and ignore the PodDisruptionBudgets that implement
-//! it. A group is *whole* while all of its pods serve.
+//! The checks count pods and read the user's policy, and ignore the PodDisruptionBudgets that
+//! implement it. A group is *whole* while all of its pods serve.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,8 +19,8 @@ use crate::actors::scheduler::{is_unschedulable, node_name, pods_on};
 use crate::actors::{label, number};
 use crate::apiserver::{Commit, Key, Kind, Store, str_at};
 
-/// Checks that an eviction, or a preemption that has other victims to choose, breaks a whole group
-/// only if the policy can spare it.
+/// Checks that an eviction breaks a serving group only if the `disruptionPolicy` allows another
+/// unavailable group. The same applies to a preemption that could choose other victims.
 pub fn check_commit(store: &Store, commit: &Commit) -> Result<(), Violation> {
     if ![EVICTION, PREEMPTION].contains(&commit.by) || !starts_deletion(commit) {
         return Ok(());
@@ -76,15 +76,18 @@ fn leaves_with_its_slice(store: &Store, pod: &Value) -> bool {
         && writes(Kind::Pod).any(|it| is_in_slice(&it.object) && is_unschedulable(&it.object))
 }
 
-/// Checks that only a policy that can spare no group keeps a drain from ending. `drained` holds the
-/// nodes on which `kubectl drain` was started. Only a lack of room keeps a move from ending.
+/// Checks that drains and surge evictions have ended. `drained` holds the nodes on which
+/// `kubectl drain` was started.
+///
+/// A drain may remain only if the policy allows no further unavailable group. A surge eviction may
+/// remain only if the cluster lacks capacity.
 pub fn check_converged(store: &Store, drained: &BTreeSet<&str>) -> Result<(), Violation> {
     for (key, set) in store
         .list(Kind::LeaderWorkerSet)
         .chain(store.list(Kind::DisaggregatedSet))
     {
         if is_condition_true(set, "SurgeEviction") && !lacks_capacity(store) {
-            return Invariant::DrainsEnd.fail(format!("{key} is still moving a group"));
+            return Invariant::DrainsEnd.fail(format!("{key} is still in a surge eviction"));
         }
     }
     for (key, node) in store.list(Kind::Node) {
@@ -105,7 +108,8 @@ pub fn check_converged(store: &Store, drained: &BTreeSet<&str>) -> Result<(), Vi
     Ok(())
 }
 
-/// Returns whether a pod is in a whole group that the policy cannot spare.
+/// Returns whether a pod's group serves, and the policy allows no further group to become
+/// unavailable.
 fn is_needed(store: &Store, pod: &Value) -> bool {
     Groups::around(store, pod).is_some_and(|groups| {
         groups.missing_pods(pod) == 0 && groups.whole() <= groups.min_available

@@ -1,8 +1,8 @@
-//! Invariants of DisaggregatedSets, stated as the promises of `docs/tasks/prefill-decode.md`.
+//! Invariants of DisaggregatedSets: the properties that `docs/tasks/prefill-decode.md` describes.
 //!
 //! [`check_decision`] checks every plan against its snapshot, [`check_commit`] every stored write,
 //! and [`check_converged`] the final state. None of them calls the planner or predicts its next
-//! step: any step that keeps the promises is accepted.
+//! step: any step that satisfies the properties is accepted.
 
 mod commits;
 mod convergence;

@@ -50,7 +50,8 @@ pub fn group_of(pod: &Value) -> (&str, &str) {
     (label(pod, labels::NAME), label(pod, labels::GROUP_INDEX))
 }
 
-/// Returns the number of spare groups that is recorded on a leader StatefulSet or Deployment.
+/// Returns the number of surge groups for evictions that is recorded on a leader StatefulSet or
+/// Deployment.
 pub fn eviction_surge(workload: &Value) -> i64 {
     annotation(workload, annotations::SURGE_EVICTION_REPLICAS)
         .parse()

@@ -1,7 +1,7 @@
 //! Checks that lws does not delete the replacements of a group again and again.
 //!
 //! The check counts deleted leaders, and does not ask which rule of lws wanted the deletion. It
-//! therefore covers a yield, a deletion by a rollout, a scale-down of a child and a restored
+//! therefore covers a reclaim, a deletion by a rollout, a scale-down of a child and a restored
 //! template alike, although a Kubernetes controller sends the request in the last two cases.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -17,8 +17,9 @@ use crate::actors::kubelet::{CONTAINERS_READY, is_condition_true};
 use crate::actors::{controller, is_leader, label, restarts, uid};
 use crate::apiserver::{Change, Commit, Kind, Store, is_terminating};
 
-/// The number of deletions that need no backoff. The first deletion can complete another group,
-/// which resets the backoff. A group that cannot serve then yields twice before it backs off.
+/// The number of deletions that need no backoff. The first deletion can let another group schedule
+/// completely, which resets the backoff. lws then reclaims a group that cannot serve twice more
+/// before it backs off.
 const DELETIONS_WITHOUT_BACKOFF: usize = 3;
 /// The default `schedulingDeadlineSeconds`, from which the backoff doubles.
 const DEFAULT_DEADLINE_SECONDS: i64 = 300;
@@ -98,7 +99,8 @@ impl History {
 }
 
 /// Checks the `times` at which a group and its replacements were deleted. A deletion without a
-/// backoff can come at any point, for example if a move ends and removes a spare that has yielded.
+/// backoff can come at any point. For example, a surge eviction ends, and lws removes a surge group
+/// that it has reclaimed before.
 fn check_backoff(store: &Store, commit: &Commit, times: &[Timestamp]) -> Result<(), Violation> {
     let policy = lws_of(store, commit).map(|lws| &lws["spec"]["capacityPolicy"]);
     let deadline = policy

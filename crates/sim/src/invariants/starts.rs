@@ -1,4 +1,4 @@
-//! The promises about which groups get the room of a full cluster during a rollout.
+//! The properties that say which groups get the capacity of a full cluster during a rollout.
 //!
 //! The checks read the pods and the user's spec, and tell revisions apart by their image. They need
 //! a run with one rollout of an available set, whose limits are numbers that do not change.
@@ -90,8 +90,8 @@ impl History {
         Ok(())
     }
 
-    /// Checks that a group that has not failed loses a node only to a yield, a scale-down or its
-    /// own update.
+    /// Checks that lws deletes a scheduled pod of a group that has not failed only for a reclaim, a
+    /// scale-down or the group's own update.
     fn check_deletion(
         &self,
         store: &Store,
@@ -116,8 +116,9 @@ impl History {
         ))
     }
 
-    /// Checks that a rollout with surge has at most `maxUnavailable` new groups past the gate
-    /// without their nodes, unless it has freed the room for all of them.
+    /// Checks that a rollout with surge has at most `maxUnavailable` new groups that are ungated
+    /// but not yet scheduled. More are allowed if the rollout has freed the capacity for all of
+    /// them.
     fn check_start(
         &self,
         store: &Store,
@@ -166,7 +167,7 @@ impl History {
         let has_capacity = initial.is_some_and(|initial| total <= *initial);
         if !has_capacity && unplaced.len().saturating_sub(recoveries) as i64 > limit {
             return Invariant::StartLimit.fail(format!(
-                "{unplaced:?} are past the gate without their nodes, and the limit is {limit}"
+                "{unplaced:?} are ungated but not scheduled, and the limit is {limit}"
             ));
         }
         Ok(())
@@ -181,7 +182,8 @@ impl History {
             }
         }
         let is_recovery = |key: &Key, leader: &Value| {
-            // New groups are interchangeable, so another one may take the room of one that failed.
+            // New groups are interchangeable, so any of them may take the capacity of a new group
+            // that failed.
             let placed_before = self.recovering.get(&slot(store, key, leader));
             let is_missed =
                 placed_before.is_some_and(|before| self.placed_groups(store, leader) < *before);
@@ -207,7 +209,7 @@ impl History {
         leader.map_or("", String::as_str)
     }
 
-    /// Counts the groups of a pod's set and revision that have all their nodes.
+    /// Counts the groups of a pod's set and revision whose pods are all scheduled.
     fn placed_groups(&self, store: &Store, pod: &Value) -> usize {
         leaders(store)
             .filter(|leader| label(leader, labels::NAME) == label(pod, labels::NAME))
@@ -223,7 +225,8 @@ impl History {
     }
 }
 
-/// Returns whether the rollout has yet to begin, so that an old group can also be a new spare.
+/// Returns whether the rollout waits for a surge eviction. A new leader of the old revision can
+/// then be the surge group of that eviction, rather than a recovery.
 fn awaits_surge_eviction(store: &Store) -> bool {
     let set = store.get(&ds_user::key()).or(store.get(&user::demo()));
     set.is_some_and(|set| {
@@ -241,7 +244,8 @@ fn slot(store: &Store, key: &Key, leader: &Value) -> String {
     format!("{name}/{}", label(leader, labels::REVISION))
 }
 
-/// Returns whether a waiting leader is only a spare, because all desired groups have started.
+/// Returns whether a waiting Hash leader is only the surge group of an eviction, because all
+/// desired groups have started.
 fn is_hash_surge_group(store: &Store, leader: &Value) -> bool {
     let set = label(leader, labels::NAME);
     let Some(deployment) = store.get(&user::key(Kind::Deployment, set)) else {
@@ -249,12 +253,12 @@ fn is_hash_surge_group(store: &Store, leader: &Value) -> bool {
     };
     let started =
         leaders(store).filter(|it| label(it, labels::NAME) == set && !has_replacement_gate(it));
-    let eviction_surge = eviction_surge(deployment);
-    eviction_surge > 0
-        && started.count() as i64 + eviction_surge >= number(deployment, "/spec/replicas")
+    let surge = eviction_surge(deployment);
+    surge > 0 && started.count() as i64 + surge >= number(deployment, "/spec/replicas")
 }
 
-/// Returns whether a leader may be waiting for the pods of its predecessor or for a yield.
+/// Returns whether a leader may be waiting for the pods of its predecessor, or for a reclaim to
+/// end.
 fn may_wait(store: &Store, leader: &Value) -> bool {
     let set = label(leader, labels::NAME);
     let mut sets = store.list(Kind::LeaderWorkerSet);

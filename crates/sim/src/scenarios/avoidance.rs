@@ -1,7 +1,7 @@
 //! Groups leave a node on which they keep failing, with `avoidNodes`.
 //!
-//! A set starts while only the node [`BAD`] has room. See the [notation](super#notation) for the
-//! fixtures, their arguments and the script actions.
+//! A set starts while only the node [`BAD`] has free capacity. See the [notation](super#notation)
+//! for the fixtures, their arguments and the script actions.
 
 use super::prelude::*;
 use super::{crashes, generators};
@@ -48,7 +48,8 @@ fn scripts(identity: &str) -> Vec<(&'static str, Case)> {
     let fault = |worker, event| DisruptPod(0, worker, PodFault::Event(event));
     let strict = || spec().with(json!({"capacityPolicy": {"avoidNodes": {"afterFailures": 1}}}));
     let without_restarts = || strict().template(json!({"restartPolicy": "None"}));
-    // The new group has room for only one pod, so it has never been ready when that is rejected.
+    // Only one pod of the new group fits, so the group has never been ready when the kubelet
+    // rejects that pod.
     let rejected_at_start = |spec| {
         let reject = DisruptPodOn(BAD, PodFault::Event(Event::LoseDevice));
         on_bad_node(spec)
@@ -119,7 +120,7 @@ fn scripts(identity: &str) -> Vec<(&'static str, Case)> {
                 .check(stores(0, &[])),
         ),
         (
-            "bad_image_leaves_no_suspect_for_its_fix",
+            "bad_image_leaves_no_avoided_node_for_the_next_revision",
             on_bad_node(spec())
                 .then([image(BROKEN), Settle])
                 .repeat(2, &[crash(1), Settle])

@@ -1,7 +1,7 @@
 //! A rollout on a full cluster, with a random subset of all policies and random incidents.
 //!
-//! Every run also checks the promises in [`crate::invariants::starts`]. To extend the scenario, add
-//! a policy to [`role_policies`] or [`set_policies`], or a variant to [`Incident`]. See the
+//! Every run also checks the properties in [`crate::invariants::starts`]. To extend the scenario,
+//! add a policy to [`role_policies`] or [`set_policies`], or a variant to [`Incident`]. See the
 //! [notation](super#notation) for the fixtures, their arguments and the script actions.
 
 use lws_api::names::ds_annotation;
@@ -77,20 +77,23 @@ fn random(rng: &mut Rng, has_surge_evictions: bool) -> Case {
         incidents.push(incident);
     }
 
-    // A scale-up before the rollout, or while that waits for a move, adds groups of the old
-    // revision. Those promises would mistake them for recoveries.
+    // A scale-up adds groups of the old revision if it comes before the rollout, or while the
+    // rollout waits for a surge eviction. The checks in `invariants::starts` would mistake those
+    // groups for recoveries, so turn them off.
     if has_surge_evictions && incidents.contains(&Incident::ScaleUp) {
         case.setup.checks_starts = false;
     }
 
-    // A leader that gets a node at once makes the cluster look as if it had room for its workers.
-    let looks_spacious =
+    // If a leader gets a node at once, the cluster looks as if it had free capacity for the workers
+    // too.
+    let seems_to_have_capacity =
         set.role_policies["startupPolicy"] == "LeaderReady" && (free_pods > 0 || termination <= 2);
-    let may_block_groups = looks_spacious || incidents.iter().any(|it| it.may_block_groups());
-    // No group yields for a quota.
+    let may_block_groups =
+        seems_to_have_capacity || incidents.iter().any(|it| it.may_block_groups());
+    // A reclaim is expected only if the nodes are full, not if the quota is.
     let has_reclaims = set.role_policies["capacityPolicy"].is_object() && !has_quota;
-    // Without surge, a rollout finishes if its end state fits, and every role may give up a group.
-    // So it must with surge.
+    // Without surge, a rollout finishes if its end state fits and every role has a `maxUnavailable`
+    // above 0. Under the same conditions, it must also finish with surge.
     let must_finish = set.roles.iter().all(|role| role.max_unavailable > 0)
         && !incidents.contains(&Incident::ScaleUp)
         && (has_reclaims || !may_block_groups);
@@ -120,7 +123,8 @@ fn start_surge_evictions(set: &mut Set, rng: &mut Rng) -> Vec<UserAction> {
     script
 }
 
-/// Creates the set on nodes, or under a quota, with room for its replicas and `free_pods` more.
+/// Creates the set on nodes, or under a quota, with capacity for its replicas and `free_pods` more
+/// pods.
 fn on_full_cluster(set: &Set, has_quota: bool, free_pods: i64) -> Case {
     let first = set.pods_in("first") + free_pods;
     let second = set.pods_in("second");
@@ -131,7 +135,7 @@ fn on_full_cluster(set: &Set, has_quota: bool, free_pods: i64) -> Case {
         setup.node_capacity = Some(AMPLE);
         setup.capacity = Capacity::Quota((first + second) as usize);
     } else {
-        // A pool that no role selects has free room, which must not count.
+        // A pool that no role selects has free capacity, which lws must not count.
         let second = if second == 0 { 3 } else { second };
         setup.node_capacity = Some([first / 2, first - first / 2, second]);
     }
@@ -255,8 +259,8 @@ impl Incident {
         }
     }
 
-    /// Returns whether groups may then ask for room outside the rollout's order, and split it so
-    /// that none is whole. Only yields resolve that.
+    /// Returns whether the incident can start groups outside the rollout's order. They can then
+    /// split the free capacity so that all are partially scheduled, which only a reclaim resolves.
     fn may_block_groups(self) -> bool {
         match self {
             Self::Crash | Self::NodePressure | Self::Eviction | Self::ScaleUp => true,

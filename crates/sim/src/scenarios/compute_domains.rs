@@ -1,6 +1,6 @@
 //! Groups and slices get ComputeDomains, which outlive their pods and nothing else.
 //!
-//! Every run also checks the promises in [`crate::invariants::compute_domains`]. See the
+//! Every run also checks the properties in [`crate::invariants::compute_domains`]. See the
 //! [notation](super#notation) for the fixtures, their arguments and the script actions.
 
 use super::crashes;

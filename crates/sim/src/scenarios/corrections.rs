@@ -25,7 +25,7 @@ pub fn scenarios() -> Vec<Scenario> {
         scripted("broken_sidecar_on_a_full_cluster", |seed| {
             first_install(BROKEN_SIDECAR, seed, 3, (1, 1))
         }),
-        scripted("broken_sidecar_without_room_for_the_surge", |seed| {
+        scripted("broken_sidecar_without_capacity_for_the_surge", |seed| {
             first_install(BROKEN_SIDECAR, seed, 2, (1, 0))
         }),
         scripted("one_broken_role", |seed| Experiment {

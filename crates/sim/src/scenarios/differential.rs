@@ -1,9 +1,9 @@
-//! Checks the promise of the policies: never less serving, for the set or its neighbor, and every
-//! wait names its remedy. [`TradeOff`] lists the exceptions.
+//! Checks two properties of the policies: they never reduce the serving time of the set or its
+//! neighbor, and the status names a remedy for every wait. [`TradeOff`] lists the exceptions.
 //!
 //! Each [`Experiment`] runs with its policies, and again as the *control*: without extensions and
-//! without the order of starts. No room is added. So these scenarios need no idea of what should
-//! finish. The suite `incidents` has the absolute limits.
+//! without the order of starts. No capacity is added. So these scenarios need no idea of what
+//! should finish. The suite `incidents` has the absolute limits.
 
 mod examples;
 mod limit;
@@ -18,10 +18,10 @@ use super::prelude::*;
 use crate::world::{Setup, simulate};
 
 /// The numbers of schedules after which both sides are compared. Chance decides who gets scarce
-/// nodes, so a story that looks worse gets the next number.
+/// nodes, so an experiment that looks worse than its control runs on to the next number.
 const SCHEDULES: [u64; 4] = [2, 4, 8, 16];
-/// The schedules after which a random story fails. Among thousands of stories, one can look worse
-/// by chance after 16, whereas a real loss only becomes clearer.
+/// The number of schedules after which a random experiment fails. Among thousands of experiments,
+/// one can look worse by chance after 16, whereas a real loss only becomes clearer.
 const CONFIRMING_SCHEDULES: u64 = 128;
 /// The standard errors by which the mean of all schedules must be worse.
 const STANDARD_ERRORS: f64 = 3.0;
@@ -41,7 +41,7 @@ pub fn scenarios() -> Vec<Scenario> {
     scenarios
 }
 
-/// Runs a story with its policies, and checks the outcome against the control.
+/// Runs an experiment with its policies, and checks the outcome against the control.
 pub(super) fn compared(experiment: Experiment) -> Case {
     experiment.with_policies().check(move |world: &World| {
         match find_regression(&experiment, world, &SCHEDULES)? {
@@ -67,7 +67,7 @@ fn compared_with_trade_offs(experiment: Experiment) -> Case {
                 Ok(trade_off) => {
                     let (load, events) = (experiment.load_seconds, &experiment.events);
                     println!(
-                        "story {seed} loses {losses:?} to the trade-off {trade_off:?}, \
+                        "experiment {seed} loses {losses:?} to the trade-off {trade_off:?}, \
                          with a load of {load} s and {events:?}"
                     );
                     return Ok(());
@@ -122,7 +122,7 @@ fn find_trade_off(
         });
         for variant in &variants {
             if verdict.is_ok() && !passes(variant)? {
-                verdict = Err("the story also loses without the circumstance".to_owned());
+                verdict = Err("the experiment also loses without the circumstance".to_owned());
             }
         }
         match verdict {
@@ -234,11 +234,12 @@ struct Runs {
 }
 
 impl Runs {
-    /// Adds a run with the policies, and runs the control with its schedule. A node returns there
-    /// only if its drain has also ended with the policies, so that the control has no more room.
+    /// Adds a run with the policies, and runs the control with the same schedule. In the control, a
+    /// drained node returns only if its drain has also ended with the policies, so that the control
+    /// has no more capacity.
     fn add(&mut self, experiment: &Experiment, world: &World) -> Result<(), String> {
         let (outcome, seed) = (Outcome::of(world, experiment), world.setup().seed);
-        // This part of the promise needs no control, which would break it too.
+        // Wasted capacity fails without a comparison, because the control would waste it too.
         if let Some(problem) = &outcome.wasted_capacity {
             return Err(format!("{problem} with seed {seed} in {experiment:?}"));
         }
@@ -251,7 +252,7 @@ impl Runs {
     }
 
     /// Returns whether the first schedule has the same losses on both sides. Further schedules are
-    /// for stories in which the policies matter, where an unlucky control could hide a fault.
+    /// for experiments in which the policies matter, where an unlucky control could hide a fault.
     fn is_tie(&self, experiment: &Experiment) -> bool {
         let difference = |loss| self.outcomes[0].loss(loss) - self.controls[0].loss(loss);
         Loss::iter().all(|loss| difference(loss).abs() <= timing_margin(loss, experiment))
@@ -308,7 +309,8 @@ impl Runs {
         let restart = (experiment.termination_seconds + experiment.load_seconds) as f64;
         match loss {
             Loss::ServingSeconds => gain(Loss::NeighborSeconds) + restart,
-            // A spare keeps the nodes while it loads, and until it yields if they are too few.
+            // The surge group of an eviction occupies nodes while it loads. If it is only partially
+            // scheduled, it occupies them until it is reclaimed.
             Loss::NeighborSeconds => {
                 gain(Loss::ServingSeconds)
                     + restart

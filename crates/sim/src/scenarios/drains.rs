@@ -13,7 +13,7 @@ use crate::actors::scheduler::pods_on;
 use crate::invariants::objects::{group_of, group_size, starts_deletion};
 
 const GROUPS: i64 = 4;
-/// Room for all pods on any one node.
+/// Enough capacity for all pods on any one node.
 const AMPLE: NodeCapacity = [20; 3];
 /// The number of pods that preempt others. It is enough to break every group.
 const URGENT_PODS: i64 = GROUPS;
@@ -47,7 +47,11 @@ pub fn scenarios() -> Vec<Scenario> {
                 .then([Settle, set.set_max_unavailable(1)])
         }),
         scripted("preemption_with_other_victims", preemption),
-        Scenario::seeded("slice_moves_to_a_free_rack", [8, 120], slice_moves),
+        Scenario::seeded(
+            "drained_slice_restarts_in_a_free_rack",
+            [8, 120],
+            drained_slice,
+        ),
         Scenario::seeded("random", [8, 600], random),
     ]
 }
@@ -74,7 +78,7 @@ fn replaced_workers(set: Set) -> Case {
 }
 
 /// Drains the rack of one of two slices that are each tied to a rack. Each node is a rack.
-fn slice_moves(seed: u64) -> Case {
+fn drained_slice(seed: u64) -> Case {
     let set = Set::of(seed);
     let mut manifest = set.ds(1);
     manifest["spec"]["placementPolicy"] = json!({"type": "ExclusiveSlice", "topology": "rack"});
@@ -203,7 +207,7 @@ impl Set {
     }
 }
 
-/// Checks that each group moves once, although `kubectl drain` repeats its evictions by name.
+/// Checks that each group is replaced once, although `kubectl drain` repeats its evictions by name.
 fn no_replacement_is_deleted(world: &World) -> Result<(), String> {
     let first = commits(world, Kind::Pod)
         .find(|commit| commit.by == EVICTION)

@@ -15,8 +15,8 @@ pub fn scenarios() -> Vec<Scenario> {
             [16, 1_000],
             generators::ds_immediate_scale_ups,
         ),
-        group_moves_between_sub_roles(Wait(5)).named("delay_moves_a_group_between_sub_roles"),
-        group_moves_between_sub_roles(CrashManager).named("delay_begins_again_after_a_crash"),
+        group_changes_its_sub_role(Wait(5)).named("delay_lets_a_group_change_its_sub_role"),
+        group_changes_its_sub_role(CrashManager).named("delay_begins_again_after_a_crash"),
     ]
 }
 
@@ -35,7 +35,7 @@ fn scale_up_of_a_broken_rollout(policy: &str, expected: &'static str) -> Case {
 }
 
 /// An autoscaler takes a group from the sub-role `l` and, after `pause`, gives one to `s`.
-fn group_moves_between_sub_roles(pause: UserAction) -> Case {
+fn group_changes_its_sub_role(pause: UserAction) -> Case {
     let mut spec = DsSpec::uniform(&[1], (1, 0));
     spec.roles[0].sub_roles = vec![("l", 2), ("s", 2)];
     let mut external = spec.manifest();

@@ -28,7 +28,7 @@ pub fn scenarios() -> Vec<Scenario> {
         one_at_a_time()
             .then([images("v2"), Wait(1), CrashManager])
             .check(updates_one_slice_at_a_time)
-            .named("slices_take_turns"),
+            .named("slices_update_one_at_a_time"),
         stalled()
             .then([delete_pod(&format!("{waiting_child}-0")), Settle])
             .then([EditDs(DsEdit::Replicas(1, 2))])
@@ -52,7 +52,7 @@ pub fn scenarios() -> Vec<Scenario> {
             .then([pause(true), images("v2"), Wait(10)])
             .then([EditDs(DsEdit::Slices(5)), Settle, pause(false)])
             .check(updates_one_slice_at_a_time)
-            .named("slices_that_were_added_during_a_pause_take_turns"),
+            .named("slices_that_were_added_during_a_pause_update_one_at_a_time"),
         Scenario::random("paused_halfway", [4, 60], paused_halfway),
         Scenario::random("random_pauses", [12, 600], random_pauses),
     ]

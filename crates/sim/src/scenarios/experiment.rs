@@ -1,4 +1,5 @@
-//! A *story* is a cluster, a set and a few outside events. It can run with its policies or without.
+//! An *experiment* is a cluster, a set and a few outside events. It runs with its policies, or
+//! without them as the control.
 
 mod outcome;
 mod random;
@@ -19,7 +20,7 @@ const NODES: [&str; 24] = [
     "gpu-10", "gpu-11", "gpu-12", "gpu-13", "gpu-14", "gpu-15", "gpu-16", "gpu-17", "gpu-18",
     "gpu-19", "gpu-20", "gpu-21", "gpu-22", "gpu-23",
 ];
-/// The free room on the nodes of a cluster whose limit is a quota, in pods.
+/// The free capacity on the nodes of a cluster whose limit is a quota, in pods.
 const CAPACITY_UNDER_QUOTA: i64 = 9;
 /// The usual time to load on a cold node. A warm one needs half of it.
 pub const LOAD_SECONDS: u64 = 240;
@@ -37,8 +38,8 @@ pub const DRAIN_LIMIT: u64 = 900;
 const BOOT_SECONDS: u64 = 300;
 /// The time for which a node stays cordoned after its drain, if it is not replaced.
 const MAINTENANCE_SECONDS: u64 = 5;
-/// The same for a node that needs a repair. That is more than twice the wait of the guides, so
-/// every timer of a move runs out.
+/// The time for which a node that needs a repair stays cordoned. That is more than twice the
+/// `waitForReplacementSeconds` of the guides, so every timer of a surge eviction runs out.
 const REPAIR_SECONDS: u64 = 1_500;
 /// The name of the neighbor, which sorts before that of the set.
 pub const NEIGHBOR: &str = "another";
@@ -76,11 +77,11 @@ pub struct Experiment {
     pub warm_load_seconds: u64,
 
     pub pods_per_node: i64,
-    /// The room beyond what the set needs at first, in pods.
+    /// The capacity beyond what the set needs at first, in pods.
     pub free_pods: i64,
-    /// That room is in the first rack of the set, instead of a rack of its own.
-    pub is_capacity_in_first_rack: bool,
-    /// A ResourceQuota limits the pods, and the nodes have room.
+    /// Whether the free capacity is in the first rack of the set, instead of a rack of its own.
+    pub has_free_pods_in_first_rack: bool,
+    /// Whether a ResourceQuota limits the pods, while the nodes have free capacity.
     pub has_quota: bool,
     /// The user has a PodDisruptionBudget with `maxUnavailable: 1` on the leaders.
     pub has_own_budget: bool,
@@ -188,7 +189,7 @@ impl Default for Experiment {
             warm_load_seconds: LOAD_SECONDS / 2,
             pods_per_node: 1,
             free_pods: 0,
-            is_capacity_in_first_rack: false,
+            has_free_pods_in_first_rack: false,
             has_quota: false,
             has_own_budget: false,
             termination_seconds: 2,
@@ -280,7 +281,8 @@ impl Experiment {
         absences.skip(1).sum::<u64>() as i64
     }
 
-    /// Returns the most seconds for which a spare keeps nodes on which it does not load.
+    /// Returns the most seconds for which the surge group of an eviction occupies nodes while it is
+    /// only partially scheduled.
     pub fn seconds_of_a_partially_scheduled_surge_group(&self) -> u64 {
         let has_drain = self.has(|it| matches!(it, Incident::Drain(..)));
         let wait = self.wait().filter(|_| has_drain).unwrap_or(0);
@@ -317,8 +319,8 @@ impl Experiment {
     }
 
     /// Returns the seconds from the last event to the end of the run. They cover the 300 after
-    /// which Kubernetes evicts the pods of a lost node, any move, drains that take turns, and a
-    /// rollout.
+    /// which Kubernetes evicts the pods of a lost node, any surge eviction, consecutive drains, and
+    /// a rollout.
     pub fn rest(&self) -> u64 {
         let drains = self.incidents().map(|it| match it {
             Incident::Upgrade(..) => self.pods() as u64 * (DRAIN_LIMIT + BOOT_SECONDS),
@@ -452,13 +454,13 @@ impl Experiment {
         racks.push(self.neighbor_size);
         let mut nodes = Vec::new();
         for (rack, mut pods) in racks.iter().copied().enumerate() {
-            let joins_first = self.is_capacity_in_first_rack && rack == own_racks;
+            let joins_first = self.has_free_pods_in_first_rack && rack == own_racks;
             while pods > 0 {
                 nodes.push(Node {
                     name: NODES[nodes.len()],
                     rack: if joins_first { 0 } else { rack },
                     pods: pods.min(self.pods_per_node),
-                    is_surge_group: rack >= own_racks,
+                    is_extra: rack >= own_racks,
                 });
                 pods -= self.pods_per_node;
             }
@@ -486,7 +488,7 @@ impl Experiment {
                     vec![Drain(NODES[node]), Wait(3), CancelDrain(NODES[node])]
                 }
                 Incident::DrainAll => {
-                    let used = self.nodes().into_iter().filter(|it| !it.is_surge_group);
+                    let used = self.nodes().into_iter().filter(|it| !it.is_extra);
                     let names = Vec::from_iter(used.map(|it| it.name));
                     vec![
                         UncordonAfterDrain(names[names.len() - 1], REPAIR_SECONDS),
@@ -494,8 +496,7 @@ impl Experiment {
                     ]
                 }
                 Incident::Upgrade(at_once, cordons_all) => {
-                    let old =
-                        Vec::from_iter(self.nodes().into_iter().filter(|it| !it.is_surge_group));
+                    let old = Vec::from_iter(self.nodes().into_iter().filter(|it| !it.is_extra));
                     let cordons = old.iter().filter(|_| cordons_all).map(|it| it.cordon(true));
                     let names = old.iter().map(|it| it.name).collect();
                     Vec::from_iter(cordons.chain([UpgradeNodes(names, at_once, BOOT_SECONDS)]))
@@ -639,8 +640,8 @@ impl Experiment {
     }
 
     fn role_spec(&self, set: &SetState<'_>, role: usize) -> Value {
-        let is_spared = self.is_one_role_broken && role > 0 && set.image == self.first_image;
-        let image = if is_spared { "v1" } else { set.image };
+        let keeps_good_image = self.is_one_role_broken && role > 0 && set.image == self.first_image;
+        let image = if keeps_good_image { "v1" } else { set.image };
         let [leader, mut worker] = [(); 2].map(|()| json!({"spec": self.pod(image)}));
         if image == UNSCHEDULABLE {
             worker["spec"]["nodeSelector"]["pool"] = json!("gpus");
@@ -690,8 +691,8 @@ struct Node {
     rack: usize,
     /// The number of pods that it can hold.
     pods: i64,
-    /// No pod of the set starts on it.
-    is_surge_group: bool,
+    /// Whether the node only provides free capacity. No pod of the set starts on it.
+    is_extra: bool,
 }
 
 impl Node {

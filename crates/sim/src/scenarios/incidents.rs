@@ -20,9 +20,9 @@ const MARGIN_SECONDS: u64 = 10;
 const UNREADY_DEADLINE: u64 = 120;
 /// The default of `nodeLost.afterSeconds`.
 const NODE_LOST_DELAY: u64 = 30;
-/// The time for a yield, and a retry of the pods that a quota has rejected.
+/// The time to reclaim a group, and to retry the pods that a quota has rejected.
 const RELEASE_SECONDS: u64 = 15 + 10;
-/// The default of `schedulingDeadlineSeconds`, and then that time.
+/// The default of `schedulingDeadlineSeconds`, followed by [`RELEASE_SECONDS`].
 const RECLAIM_SECONDS: u64 = 300 + RELEASE_SECONDS;
 
 /// The time of the two failed starts that, with the crash before them, reach `afterFailures`.
@@ -37,7 +37,7 @@ pub struct Row {
     pub name: &'static str,
     /// The events, each with the seconds that pass before it.
     events: Vec<(u64, Incident)>,
-    capacity: Capacity,
+    capacity: FreeCapacity,
     /// The loads that the incident may cost.
     loads: u64,
     /// The time in which lws must notice the incident.
@@ -46,7 +46,7 @@ pub struct Row {
 
 /// The capacity of the cluster beyond the needs of the set.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Capacity {
+enum FreeCapacity {
     /// Nodes for two more groups.
     Nodes,
     /// Nodes, but no quota.
@@ -66,20 +66,20 @@ pub fn table() -> Vec<Row> {
     let deadline = Experiment::readme().policies["failurePolicy"]["startupDeadlineSeconds"].as_u64();
     let hung_start = UNREADY_DEADLINE + MARGIN_SECONDS + deadline.unwrap();
     vec![
-        row("good_rollout",             &[Rollout("v2")],         Capacity::Nodes,   0, 0),
-        row("bad_rollout",              &[Rollout(BROKEN)],       Capacity::Nodes,   0, 0),
-        row("drain",                    &[Drain(1, None)],        Capacity::Nodes,   0, 0),
-        row("crash",                    &[Crash(0, 1)],           Capacity::Nodes,   1, 0),
-        row("crash_under_a_full_quota", &[Scale(2), Crash(0, 1)], Capacity::NoQuota, 1, RECLAIM_SECONDS),
-        row("crash_in_a_bad_rollout",   &[Rollout(MISTYPED), Crash(0, 1)], Capacity::NoQuota, 1, RELEASE_SECONDS),
-        row("hang",                     &[Hang(0)],               Capacity::Nodes,   1, UNREADY_DEADLINE),
-        row("lost_node",                &[Outage(1, FOREVER)],    Capacity::Nodes,   1, NODE_LOST_DELAY),
-        row("deleted_node",             &[Deletion(1)],           Capacity::Nodes,   1, NODE_LOST_DELAY),
-        row("node_away_for_15_seconds", &[Outage(1, 15)],         Capacity::Nodes,   0, 15),
-        row("faulty_gpu_ends_its_pod",  &[Fault(1, PodExits)],       Capacity::Nodes, 1, TWO_STARTS),
-        row("faulty_gpu_ends_leader",   &[Fault(1, LeaderExits)],    Capacity::Nodes, 1, TWO_STARTS),
-        row("faulty_gpu_hangs_starts",  &[Fault(1, StartHangs)],     Capacity::Nodes, 1, hung_start),
-        row("faulty_gpu_hangs_later",   &[Fault(1, HangsOnceReady)], Capacity::Nodes, 3, THREE_HANGS),
+        row("good_rollout",             &[Rollout("v2")],         FreeCapacity::Nodes,   0, 0),
+        row("bad_rollout",              &[Rollout(BROKEN)],       FreeCapacity::Nodes,   0, 0),
+        row("drain",                    &[Drain(1, None)],        FreeCapacity::Nodes,   0, 0),
+        row("crash",                    &[Crash(0, 1)],           FreeCapacity::Nodes,   1, 0),
+        row("crash_under_a_full_quota", &[Scale(2), Crash(0, 1)], FreeCapacity::NoQuota, 1, RECLAIM_SECONDS),
+        row("crash_in_a_bad_rollout",   &[Rollout(MISTYPED), Crash(0, 1)], FreeCapacity::NoQuota, 1, RELEASE_SECONDS),
+        row("hang",                     &[Hang(0)],               FreeCapacity::Nodes,   1, UNREADY_DEADLINE),
+        row("lost_node",                &[Outage(1, FOREVER)],    FreeCapacity::Nodes,   1, NODE_LOST_DELAY),
+        row("deleted_node",             &[Deletion(1)],           FreeCapacity::Nodes,   1, NODE_LOST_DELAY),
+        row("node_away_for_15_seconds", &[Outage(1, 15)],         FreeCapacity::Nodes,   0, 15),
+        row("faulty_gpu_ends_its_pod",  &[Fault(1, PodExits)],       FreeCapacity::Nodes, 1, TWO_STARTS),
+        row("faulty_gpu_ends_leader",   &[Fault(1, LeaderExits)],    FreeCapacity::Nodes, 1, TWO_STARTS),
+        row("faulty_gpu_hangs_starts",  &[Fault(1, StartHangs)],     FreeCapacity::Nodes, 1, hung_start),
+        row("faulty_gpu_hangs_later",   &[Fault(1, HangsOnceReady)], FreeCapacity::Nodes, 3, THREE_HANGS),
     ]
 }
 
@@ -131,7 +131,7 @@ impl Row {
         let mut experiment = Experiment {
             load_seconds: LOAD_SECONDS,
             warm_load_seconds: LOAD_SECONDS,
-            has_quota: self.capacity == Capacity::NoQuota,
+            has_quota: self.capacity == FreeCapacity::NoQuota,
             events: self.events.clone(),
             min_rest: OBSERVED_SECONDS,
             ..Experiment::readme()
@@ -146,7 +146,7 @@ impl Row {
             }
             _ => experiment.replicas.push(1),
         }
-        if self.capacity == Capacity::Nodes {
+        if self.capacity == FreeCapacity::Nodes {
             experiment.free_pods = 2 * experiment.size;
         }
         experiment

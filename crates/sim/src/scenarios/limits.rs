@@ -158,12 +158,12 @@ impl Rollout {
         rollout
     }
 
-    /// Limits the nodes or the quota to groups of `size` pods without surge, with fewer spare pods
-    /// than a group has. Half of the runs have faults.
+    /// Limits the nodes or the quota to groups of `size` pods without surge, with too little free
+    /// capacity for another group. Half of the runs have faults.
     fn without_free_capacity(mut self, rng: &mut Rng, size: i64) -> Self {
         let groups: i64 = self.pools.iter().map(|pool| pool.replicas).sum();
-        let surge_group = rng.choose(&[0, 0, self.size - 1]);
-        let pods = usize::try_from(groups * size + surge_group).unwrap();
+        let free_pods = rng.choose(&[0, 0, self.size - 1]);
+        let pods = usize::try_from(groups * size + free_pods).unwrap();
         self.case.setup.capacity = rng.choose(&[Capacity::Nodes(pods), Capacity::Quota(pods)]);
         if rng.random_bool(0.5) {
             self = self.with_faults();
@@ -262,7 +262,7 @@ impl Rollout {
 
     /// Counts the groups of each pool whose pods are all ready. A group counts only if its revision
     /// also has a ready group of the other role, unless the limits accept an outage for lack of
-    /// room.
+    /// capacity.
     fn serving(&self, ready_pods: &BTreeMap<&str, &Value>) -> Vec<i64> {
         let mut members: BTreeMap<_, i64> = BTreeMap::new();
         let mut revisions = BTreeMap::new();
@@ -331,7 +331,7 @@ pub fn full_cluster_scenarios() -> Vec<Scenario> {
             let replicas = rollout.pools[0].replicas;
             rollout.then([reshape(replicas, 3)])
         }),
-        scenario("lws_with_enough_room", 4, |rng| {
+        scenario("lws_with_enough_capacity", 4, |rng| {
             let mut rollout = Rollout::lws_with_surge(rng, 3);
             let pool = rollout.pools[0];
             let pods = usize::try_from(3 * (pool.replicas + pool.surge.max(2))).unwrap();

@@ -1,7 +1,7 @@
 //! Two things at once: an [`Event`](cell::Event) meets a set in some [`State`].
 //!
 //! The expected result of a [`Cell`] follows from its nodes and images, and from no rule of lws.
-//! `docs/design/testing.md` states the promises that [`properties`] checks.
+//! `docs/design/testing.md` describes what [`properties`] checks.
 
 mod cell;
 mod examples;
@@ -33,8 +33,9 @@ pub fn scenarios() -> Vec<Scenario> {
     scenarios
 }
 
-/// Returns whether a cell has one group per role, and what the guide asks for. A rollout that waits
-/// has room for one group less, and one that is half done needs more groups.
+/// Returns whether a cell has one group per role, and the annotation and free capacity that the
+/// guide asks for. A rollout that waits has capacity for one group less, and a rollout that is half
+/// done needs more groups.
 fn is_usual(cell: &Cell) -> bool {
     let capacity = match (cell.shape, cell.state) {
         (Shape::OneGroup, State::Waiting) => Capacity::None,

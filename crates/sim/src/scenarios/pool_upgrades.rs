@@ -15,9 +15,9 @@ pub fn scenarios() -> Vec<Scenario> {
     };
     vec![
         scenario("short_load_with_one_extra_node", 600, 1, 1),
-        scenario("short_load_with_room_for_a_group", 600, 2, 1),
+        scenario("short_load_with_capacity_for_a_group", 600, 2, 1),
         scenario("long_load_with_one_extra_node", 1200, 1, 1),
-        scenario("long_load_with_room_for_a_group", 1200, 2, 1),
+        scenario("long_load_with_capacity_for_a_group", 1200, 2, 1),
         scenario("surge_of_a_whole_group", 600, 2, 2),
     ]
 }

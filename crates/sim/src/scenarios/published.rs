@@ -1,12 +1,13 @@
 //! Whether the manifests that other projects publish keep serving, as they are and with each of the
 //! two annotations that `kubectl lws status` recommends.
 //!
-//! The expected results follow from what a manifest promises:
+//! The expected results follow from the fields of a manifest:
 //!
 //! - A rollout stops the model if the `maxUnavailable` of every role covers all its groups. That
 //!   includes a set that is scaled down to one group. All slices update at once.
 //! - On a full pool, a rollout waits if any role has `maxUnavailable: 0`.
-//! - Drains stop the model, unless a `disruptionPolicy` keeps a second group or waits for a spare.
+//! - Drains stop the model, unless a `disruptionPolicy` keeps a second group or waits for a surge
+//!   group.
 //! - A crash stops the model, unless the role has a second group in some slice.
 
 mod forecast;
@@ -42,7 +43,7 @@ enum Expected {
     Down,
 }
 
-/// Except in `FullPool`, each slice has room for one more group of each role.
+/// Except in `FullPool`, each slice has free capacity for one more group of each role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Operation {
     Rollout,
@@ -219,7 +220,7 @@ impl Shape {
         if operation != Operation::FullPool {
             let sizes = experiment.per_role.iter().map(|(size, _)| size);
             experiment.free_pods = experiment.slices * sizes.sum::<i64>();
-            experiment.is_capacity_in_first_rack =
+            experiment.has_free_pods_in_first_rack =
                 experiment.placement == Placement::ExclusiveSlice;
         }
         let (bad, fix) = ((60, Rollout(BROKEN)), (experiment.min_rest, Rollout("v2")));
@@ -241,7 +242,7 @@ impl Shape {
     }
 }
 
-/// Returns the annotation for a cluster with room (0), or for one without (1).
+/// Returns the annotation for a cluster with free capacity (0), or for a full cluster (1).
 pub(super) fn recommended_overrides(index: usize) -> String {
     [OVERRIDES_WITH_CAPACITY, OVERRIDES_WITHOUT_CAPACITY][index].to_owned()
 }

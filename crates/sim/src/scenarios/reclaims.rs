@@ -1,6 +1,7 @@
-//! Partial groups on nodes that cannot hold all groups, with `schedulingDeadlineSeconds`.
+//! Partially scheduled groups on nodes that cannot hold all groups, with
+//! `schedulingDeadlineSeconds`.
 //!
-//! Every run also checks the promises in [`crate::invariants::capacity`]. See the
+//! Every run also checks the properties in [`crate::invariants::capacity`]. See the
 //! [notation](super#notation) for the fixtures, their arguments and the script actions.
 
 use super::crashes;
@@ -44,10 +45,10 @@ pub fn scenarios() -> Vec<Scenario> {
                 spec(6, 3).with(json!({"startupPolicy": "LeaderReady"})),
             )
             .check(serving(1))
-            .named(&name("waiting_leaders_take_the_freed_room")),
+            .named(&name("waiting_leaders_take_the_freed_capacity")),
             on_nodes(AMPLE, spec(4, 3))
                 .check(no_pod_deleted)
-                .named(&name("enough_room")),
+                .named(&name("enough_capacity")),
             on_nodes([2, 2, 2], spec(4, 3).with(unlimited.clone()))
                 .check(no_pod_deleted)
                 .named(&name("without_policy")),
@@ -58,18 +59,18 @@ pub fn scenarios() -> Vec<Scenario> {
             on_nodes([1, 1, 1], spec(2, 3))
                 .then([Wait(10), StallWatch(Kind::Pod, 200), SetCapacity(AMPLE)])
                 .check(no_pod_deleted)
-                .named(&name("room_appears_while_the_pod_watch_stalls")),
+                .named(&name("capacity_appears_while_the_pod_watch_stalls")),
             on_nodes([2, 2, 2], spec(4, 3))
                 .termination_seconds(20)
                 .then([Wait(35), Edit(unlimited)])
                 .check(nothing_is_gated)
-                .named(&name("policy_is_removed_during_a_yield")),
+                .named(&name("policy_is_removed_during_a_reclaim")),
             blocked(spec(1, 3), spec(1, 3))
                 .with(|setup| setup.node_capacity = Some([2, 2, 0]))
                 .termination_seconds(20)
                 .then([Wait(35), delete(demo())])
                 .check(serving(1))
-                .named(&name("competitor_is_deleted_during_a_yield")),
+                .named(&name("competitor_is_deleted_during_a_reclaim")),
             on_nodes([2, 0, 0], spec(1, 3).with(exclusive.clone()))
                 .then([Wait(10), SetCapacity([2, 2, 3])])
                 .check(serving(1))
@@ -196,7 +197,7 @@ fn reclaim_times(world: &World) -> Vec<i64> {
 
 fn retries_back_off(world: &World) -> Result<(), String> {
     let times = reclaim_times(world);
-    ensure(times.len() >= 5, format!("too few yields: {times:?}"))?;
+    ensure(times.len() >= 5, format!("too few reclaims: {times:?}"))?;
     times.windows(2).zip(1_u32..).try_for_each(|(pair, round)| {
         let delay = (30_i64 << round).min(3600);
         ensure(

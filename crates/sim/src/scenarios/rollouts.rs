@@ -24,7 +24,7 @@ pub fn scenarios() -> Vec<Scenario> {
         }),
         scenario("smaller_groups_on_a_full_cluster", |mut case, spec, rng| {
             let pods = 2 * number(&spec.0, "/replicas");
-            // `maxUnavailable: 0` needs room for one new group.
+            // `maxUnavailable: 0` needs free capacity for one new group.
             let limit = pods as usize + usize::from(max_unavailable(&spec) == 0);
             case.setup.capacity = rng.choose(&[Capacity::Quota(limit), Capacity::Nodes(limit)]);
             case.then([Edit(

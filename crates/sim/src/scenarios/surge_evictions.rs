@@ -1,7 +1,7 @@
-//! Drains under `waitForReplacementSeconds`, which starts a spare group before an eviction.
+//! Drains under `waitForReplacementSeconds`, which starts a surge group before an eviction.
 //!
-//! The seed also selects the kind of set and its group identity. See the
-//! [notation](super#notation) for the script actions.
+//! The seed also selects the kind of set and its group identity. See the [notation](super#notation)
+//! for the script actions.
 
 use std::collections::BTreeMap;
 
@@ -16,17 +16,18 @@ use crate::invariants::objects::{eviction_surge, starts_deletion};
 use crate::invariants::updated::{IMAGE, count_complete_groups};
 
 const SIZE: i64 = 2;
-/// Room for all pods on any one node.
+/// Enough capacity for all pods on any one node.
 const AMPLE: NodeCapacity = [30; 3];
-/// Long enough for all groups to move in turn.
+/// Long enough to replace and evict all groups, one after another.
 const LONG_WAIT: i64 = 600;
-/// A mark must expire, after twice this time, before a run counts as converged.
+/// The eviction-request annotation must expire, after twice this time, before a run counts as
+/// converged.
 const SHORT_WAIT: i64 = 60;
 
 pub fn scenarios() -> Vec<Scenario> {
     vec![
         scripted("single_group", |set| set.drained(1, 0)),
-        scripted("three_groups_take_turns", |set| set.drained(3, 1)),
+        scripted("three_groups_one_at_a_time", |set| set.drained(3, 1)),
         scripted("two_groups_at_once", |set| set.drained(3, 2)),
         scripted("stale_pod_cache", |set| {
             set.drained(2, 1).then([Wait(4), StallWatch(Kind::Pod, 30)])
@@ -37,7 +38,7 @@ pub fn scenarios() -> Vec<Scenario> {
                 .with(|setup| (setup.processes, setup.election) = (2, true))
                 .then([Wait(7), CrashManager])
         }),
-        scripted("rollout_while_only_the_spare_serves", |set| {
+        scripted("rollout_while_only_the_surge_group_serves", |set| {
             let update = if set.is_disaggregated {
                 images("v2")
             } else {
@@ -58,7 +59,10 @@ pub fn scenarios() -> Vec<Scenario> {
             };
             set.with_failing_probes(update).check(all_updated)
         }),
-        scripted("bad_rollout_while_the_spare_loads", Set::with_bad_rollout),
+        scripted(
+            "bad_rollout_while_the_surge_group_loads",
+            Set::with_bad_rollout,
+        ),
         scripted("cancelled_drain", |set| {
             set.running(spec(1, SHORT_WAIT), AMPLE)
                 .then([DisruptPod(0, 1, PodFault::RequestEviction)])
@@ -127,7 +131,7 @@ impl Set {
     }
 
     /// Takes `action` on a full cluster, while the only leader of each role fails its probe for 15
-    /// seconds. Room is added afterwards.
+    /// seconds. Capacity is added afterwards.
     fn with_failing_probes(self, action: UserAction) -> Case {
         let roles: usize = if self.is_disaggregated { 2 } else { 1 };
         self.running(spec(1, LONG_WAIT).limits(1, 0), [roles as i64 * SIZE, 0, 0])
@@ -139,7 +143,8 @@ impl Set {
             .check(no_pod_is_deleted_while_its_probe_fails)
     }
 
-    /// Drains an only group, with room for one more, and applies a bad image while the spare loads.
+    /// Drains the only group, with free capacity for one more, and applies a bad image while the
+    /// surge group loads.
     fn with_bad_rollout(self) -> Case {
         let is_hash = self.identity == "Hash";
         // An Ordinal index needs nodes to return to.
@@ -185,7 +190,8 @@ fn first_mark(world: &World) -> Result<&Commit, &'static str> {
         .ok_or("no leader was marked")
 }
 
-/// Checks the number of groups whose pods all serve, after each write since the first mark.
+/// Checks the number of groups whose pods all serve, after each write since the first eviction
+/// request.
 fn each_role_keeps_serving(groups: i64) -> impl Check {
     move |world: &World| {
         let start = first_mark(world)?.version;
@@ -207,15 +213,12 @@ fn each_role_keeps_serving(groups: i64) -> impl Check {
     }
 }
 
-/// Checks the highest number of spares that a leader workload had.
+/// Checks the highest number of surge groups for evictions that a leader workload had.
 fn max_eviction_surge(expected: i64) -> impl Check {
     move |world: &World| {
-        let eviction_surge = world
-            .store
-            .log()
-            .iter()
-            .map(|it| eviction_surge(&it.object));
-        equal("most spares", eviction_surge.max(), Some(expected))
+        let log = world.store.log().iter();
+        let counts = log.map(|it| eviction_surge(&it.object));
+        equal("most surge groups", counts.max(), Some(expected))
     }
 }
 

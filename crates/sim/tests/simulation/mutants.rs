@@ -46,12 +46,12 @@ const DETECTIONS: &[(Mutant, Invariant, &str)] = &[
     (WrongWorkerRevision, RevisionConsistency, "ordinal/rollout"),
     (RaisesPartition, PartitionNeverRises, "ordinal/rollout"),
     (ZeroPartition, MaxUnavailable, "ordinal/rollout"),
-    (IgnoresReadyLeaders, ReadyLeadersKept, "corrections/broken_sidecar_without_room_for_the_surge"),
+    (IgnoresReadyLeaders, ReadyLeadersKept, "corrections/broken_sidecar_without_capacity_for_the_surge"),
     (ExtraGroup, MaxSurge, "ordinal/rollout"),
     (ExtraGroup, MaxSurge, "hash/rollout_without_surge"),
     (SkipsLastGroup, RolloutCompletes, "ordinal/rollout"),
     (NeverReclaims, GroupsThatFitServe, "reclaims/ordinal_leader_ready"),
-    (ReclaimsWithoutChecks, JustifiedPodDeletion, "reclaims/ordinal_room_appears_while_the_pod_watch_stalls"),
+    (ReclaimsWithoutChecks, JustifiedPodDeletion, "reclaims/ordinal_capacity_appears_while_the_pod_watch_stalls"),
     (SkipsReclaimBackoff, NoRepeatedDeletion, "reclaims/ordinal_no_rack_fits"),
     (SkipsReclaimBackoff, NoRepeatedDeletion, "reclaims/hash_no_rack_fits"),
     (IgnoresStartOrder, StartLimit, "combined/random"),
@@ -77,13 +77,13 @@ const DETECTIONS: &[(Mutant, Invariant, &str)] = &[
     (IgnoresPredecessors, ReplacementGate, "gang/recreated_group_gets_a_new_pod_group"),
 ];
 
-/// Each mutant that violates no invariant, and a story that is worse with it.
+/// Each mutant that violates no invariant, and an experiment that ends worse with that mutant.
 #[rustfmt::skip]
 const REGRESSIONS: &[(Mutant, &str)] = &[
     (RecreatesLate, "differential/young_group_is_recreated_at_once"),
     (IgnoresNodePools, "differential/group_stays_on_the_only_node_of_its_pool"),
     (StallsAtOnce, "differential/deadline_does_not_stop_a_rollout_that_advances"),
-    (KeepsPendingSurgeGroups, "differential/spare_leaves_the_quota_to_a_crashed_group"),
+    (KeepsPendingSurgeGroups, "differential/surge_group_leaves_the_quota_to_a_crashed_group"),
     (EvictsBeforeTheSurgeGroupServes, "incidents/drain"),
 ];
 
@@ -129,8 +129,8 @@ fn every_mutant_violates_its_invariant() {
 }
 
 #[test]
-#[ignore = "suite seeds: plays each story until its loss is certain"]
-fn every_mutant_violates_the_promise_of_the_policies() {
+#[ignore = "suite seeds: runs each experiment until its loss is certain"]
+fn every_mutant_ends_worse_than_the_control() {
     let mut undetected = Vec::new();
     for (mutant, name) in REGRESSIONS {
         let fails = |seed: u64| {

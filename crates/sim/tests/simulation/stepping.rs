@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use lws_core::controllers::disaggregatedset::planner::{
     Outage, ReplicaCounts, RoleState, SliceRollout,
 };
-use lws_core::forecast::{Outcome, Subject, forecast};
+use lws_core::forecast::{PredictedOutcome, Subject, forecast};
 use lws_core::model::Kind;
 use lws_sim::stepping::ordinal::{self, InitialState, Step, limits};
 use lws_sim::stepping::slice;
@@ -101,7 +101,7 @@ fn spec(replicas: u32, (surge, unavailable): (u32, u32)) -> Value {
 }
 
 /// Returns whether the forecast predicts an outage for the rollout from the spec `old` to `new`:
-/// with spare capacity, and without.
+/// with free capacity, and without.
 fn predicted_outage(kind: Kind, old: Value, new: Value) -> [bool; 2] {
     let [old, new] = [old, new].map(|spec| json!({"metadata": {"name": "llm"}, "spec": spec}));
     let subject = Subject {
@@ -111,9 +111,9 @@ fn predicted_outage(kind: Kind, old: Value, new: Value) -> [bool; 2] {
         is_applied: false,
         rolls_from: Some(&old),
     };
-    let is_down = |outcome: &Outcome| matches!(outcome, Outcome::Down { .. });
+    let is_down = |outcome: &PredictedOutcome| matches!(outcome, PredictedOutcome::Down { .. });
     match forecast(subject, None).unwrap().outcomes.rollout {
-        Outcome::DependsOnCapacity {
+        PredictedOutcome::DependsOnCapacity {
             with_capacity,
             without_capacity,
         } => [is_down(&with_capacity), is_down(&without_capacity)],

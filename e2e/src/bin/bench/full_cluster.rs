@@ -167,7 +167,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn gpus_of_a_partial_group_are_idle() {
+    fn gpus_of_a_partially_scheduled_group_are_idle() {
         let mut pods = NamespaceState::default();
         let mut add = |name: &str, group: &str| {
             let metadata = json!({

@@ -109,7 +109,7 @@ fn while_annotating(env: &TestEnv, measure: impl FnOnce() -> Result<f64>) -> Res
     })
 }
 
-/// Builds a node that is ready, and has room for no pod.
+/// Builds a node that is ready, but has no capacity for pods.
 fn idle_node(index: usize) -> Value {
     let name = format!("idle-{index}");
     json!({

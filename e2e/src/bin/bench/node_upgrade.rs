@@ -1,8 +1,9 @@
 //! Measures the serving time that a node pool upgrade costs, with and without
 //! `disruptionPolicy.waitForReplacementSeconds`.
 //!
-//! The pool has room for one more group. The nodes of each group are drained together, and return
-//! empty. That is the best case for the baseline, in which every group is then stopped only once.
+//! The pool has free capacity for one more group. The nodes of each group are drained together, and
+//! return empty. That is the best case for the baseline, in which every group is then stopped only
+//! once.
 
 use std::thread;
 use std::time::{Duration, Instant};

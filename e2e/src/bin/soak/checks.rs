@@ -30,8 +30,8 @@ pub fn objects(state: &NamespaceState) -> impl Iterator<Item = (Kind, &Object)> 
         })
 }
 
-/// Returns a LeaderWorkerSet or DisaggregatedSet that is not fully available. A move counts
-/// too, because the status leaves out its spare group.
+/// Returns a LeaderWorkerSet or DisaggregatedSet that is not fully available. A set with a surge
+/// eviction counts too, because its status leaves out the surge group.
 pub fn first_unavailable(state: &NamespaceState) -> Option<&Object> {
     let (mut lws, mut ds) = (state.all(Kind::Lws), state.all(Kind::DisaggregatedSet));
     lws.find(|lws| !state.is_available(lws.name()) || lws.is("SurgeEviction"))

@@ -10,7 +10,7 @@ pub const GROUPS: i64 = 5;
 const SIZE: i64 = 4;
 /// The grace period with which the manager deletes a group after a container restart.
 pub const CRASH_GRACE_SECONDS: i64 = 2;
-/// The time for which an eviction waits for a spare group.
+/// The time for which an eviction waits for a surge group.
 pub const REPLACEMENT_WAIT_SECONDS: u64 = 20;
 pub const ROLES: [&str; 2] = ["prefill", "decode"];
 

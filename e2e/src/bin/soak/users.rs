@@ -189,7 +189,7 @@ impl OperationStats {
         let (counts, key, possibly_applied) = match result.map_err(anyhow::Error::downcast) {
             Ok(()) => (&mut self.succeeded, operation.into(), true),
             // Expected under a `disruptionPolicy`: the webhook evicts the leader instead, or the
-            // eviction waits for the budget or a spare group. Neither is a failure of the group.
+            // eviction waits for the budget or a surge group. Neither is a failure of the group.
             Err(Ok(kube::Error::Api(status))) if is_eviction && status.code == 429 => {
                 (&mut self.succeeded, "EvictWorker (429)", false)
             }

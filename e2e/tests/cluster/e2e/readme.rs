@@ -1,6 +1,6 @@
-//! `examples/keep-serving/policies.yaml` keeps each promise of the README.
+//! Each claim of the README holds for `examples/keep-serving/policies.yaml`.
 //!
-//! The tests shorten its times and move its pods to their own nodes, each of which fits one pod.
+//! The tests shorten its times and give its pods their own nodes, each of which fits one pod.
 //! Fixtures and terms are defined in [`lws_e2e`].
 
 use std::fs;
@@ -101,18 +101,18 @@ async fn drain_starts_the_replacement_first() -> Result<()> {
             ctx.plugin(&["status", "llm"]).await
         };
         let (_, status) = futures::try_join!(ctx.drain_node_of(&worker), is_shown)?;
-        assert!(status.stdout.contains("(spare)"), "{status:?}");
+        assert!(status.stdout.contains("(surge)"), "{status:?}");
         wait_for_replacement(ctx, &worker).await?;
         wait_for_state(ctx, "Available").await?;
         let failures = ctx.state().lws("llm").at("/status/recentFailures").clone();
-        assert_eq!(failures, Value::Null, "a move is no failure");
+        assert_eq!(failures, Value::Null, "a surge eviction is no failure");
         ensure_no_gap(ctx, since)
     })
     .await
 }
 
 #[tokio::test]
-async fn drain_without_room_goes_ahead_after_the_wait() -> Result<()> {
+async fn drain_without_free_capacity_goes_ahead_after_the_wait() -> Result<()> {
     with_each_source(async |ctx, _| {
         let mut set = in_pool(ctx)?;
         shorten(&mut set, "disruptionPolicy", &["waitForReplacementSeconds"])?;

@@ -49,7 +49,7 @@ const WITH_VOLUME_CLAIMS: [(&str, &str, usize); 2] = [
 ];
 /// LLMInferenceServices, which the part `kserve` applies.
 const KSERVE: [&str; 2] = ["kserve/multi-node.yaml", "kserve/prefill-decode.yaml"];
-/// The sets that the tests of the guide and of the README's promises apply.
+/// The sets that the tests of the guide and of the README's claims apply.
 const KEEP_SERVING: [&str; 2] = ["keep-serving/plain.yaml", "keep-serving/policies.yaml"];
 const TWO_ROLES: &[&str] = &["decode", "prefill"];
 /// DisaggregatedSets with their roles.

@@ -230,7 +230,7 @@ async fn rollout_shows_its_pause_a_bad_image_a_crash_loop_and_its_deadline() -> 
 }
 
 #[tokio::test]
-async fn set_shows_its_start_a_lack_of_room_a_lost_node_and_an_outage() -> Result<()> {
+async fn set_shows_its_start_a_lack_of_capacity_a_lost_node_and_an_outage() -> Result<()> {
     on_shared_cluster(async |ctx| ctx.for_every_shape(1, trouble_with_nodes).await).await
 }
 

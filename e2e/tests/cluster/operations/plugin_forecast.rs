@@ -1,4 +1,4 @@
-//! `kubectl lws status` estimates the room for one more group.
+//! `kubectl lws status` estimates whether there is free capacity for one more group.
 //!
 //! Fixtures and terms are defined in [`lws_e2e`].
 
@@ -19,7 +19,7 @@ enum Obstacle {
 }
 
 #[tokio::test]
-async fn status_knows_whether_there_is_room() -> Result<()> {
+async fn status_knows_whether_there_is_free_capacity() -> Result<()> {
     let cases = [
         Obstacle::FullPool,
         Obstacle::Taints,
@@ -32,7 +32,7 @@ async fn status_knows_whether_there_is_room() -> Result<()> {
 }
 
 #[tokio::test]
-async fn room_is_unknown_with_resource_claims() -> Result<()> {
+async fn capacity_is_unknown_with_resource_claims() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.use_gpus(GpuSource::Claims, 8).await?;
         ctx.add_gpu_nodes("a", 2, 8).await?;
@@ -43,7 +43,7 @@ async fn room_is_unknown_with_resource_claims() -> Result<()> {
     .await
 }
 
-/// Starts with room, so that only the obstacle can explain its absence.
+/// Starts with free capacity, so that only the obstacle can explain why it is missing later.
 async fn lose_capacity(ctx: &TestContext, obstacle: Obstacle) -> Result<()> {
     let mut set = LwsBuilder::new("demo", 1, 2).pod(ctx.gpu_pod(8));
     if obstacle == Obstacle::NoFreeDomain {
@@ -98,10 +98,10 @@ async fn lose_capacity(ctx: &TestContext, obstacle: Obstacle) -> Result<()> {
     Ok(())
 }
 
-/// Waits until the room in the forecast has the `expected` value at a JSON pointer.
+/// Waits until `capacity` in the forecast has the `expected` value at a JSON pointer.
 async fn wait_for_capacity(ctx: &TestContext, pointer: &str, expected: &str) -> Result<()> {
     wait_for(
-        &format!("{pointer} of the room is {expected}"),
+        &format!("{pointer} of the capacity is {expected}"),
         async || {
             let output = ctx.plugin(&["status", "demo", "-o", "json"]).await?;
             let report: Value = serde_json::from_str(&output.stdout)?;

@@ -115,7 +115,7 @@ async fn restart_happens_once(ctx: &TestContext, (kind, client): (Kind, Writer))
     let undone = rollout(ctx, kind, &undo).await?;
     ensure!(templates(&undone) == templates(&original), "{undone:?}");
 
-    // The mark of the undo is still on the set, and must not exempt a later update.
+    // The annotation of the undo is still on the set, and must not exempt a later update.
     let restarted = rollout(ctx, kind, &["restart", NAME]).await?;
     let unchanged = client.write(ctx, kind, good).await?;
     ensure!(

@@ -392,7 +392,7 @@ fn configures_the_annotations_strategy_and_history_of_the_deployment() {
 }
 
 #[test]
-fn host_network_reserves_every_port_and_updates_without_a_spare_node() {
+fn host_network_reserves_every_port_and_updates_without_an_extra_node() {
     let ports = |documents: &Documents| -> Value {
         let ports = documents.container()["ports"].as_array().unwrap().iter();
         ports.map(|port| port["containerPort"].clone()).collect()

@@ -76,7 +76,7 @@ fn check_last_step(output: &str) -> Result<()> {
     for expected in [
         "== 6.",
         "Node drain   Down",
-        "Room for one more group of each role: yes",
+        "Free capacity for one more group of each role: yes",
         "$ kubectl annotate lws/single",
         "Node drain   Keeps serving",
         "$ kubectl drain",

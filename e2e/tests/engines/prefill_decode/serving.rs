@@ -100,7 +100,7 @@ fn other_prefill_serves_after_a_kill(vllm: &Vllm, set: &PrefillDecode<'_>) -> Re
     Ok(())
 }
 
-fn only_decode_and_a_router_move(vllm: &Vllm, set: &PrefillDecode<'_>) -> Result<()> {
+fn only_decode_and_a_router_are_evicted(vllm: &Vllm, set: &PrefillDecode<'_>) -> Result<()> {
     check_serving_during(vllm, "eviction", |_| {
         for role in ["router", "decode"] {
             let evicted = set.pods(role)?.pop().context("the role has no pod")?;
@@ -154,7 +154,7 @@ async fn example_serves_through_a_crash_an_eviction_an_undo_and_a_rollout() -> R
         set.wait_for_rollout()?;
         decode_computes_none_of_the_prompt(vllm, &set)?;
         other_prefill_serves_after_a_kill(vllm, &set)?;
-        only_decode_and_a_router_move(vllm, &set)?;
+        only_decode_and_a_router_are_evicted(vllm, &set)?;
         set.change_data_type()?;
         rollout_is_undone_halfway(vllm, &set)?;
         rollout_finishes(vllm, &set)

@@ -66,10 +66,11 @@ fn printed_commands(vllm: &Vllm) -> Result<String> {
         Ok(status.contains("If this happened now"))
     })?;
     println!("{status}");
-    // If the room is unknown, `status` prints two annotations and leaves the choice to the user.
+    // If the free capacity is unknown, `status` prints two annotations and leaves the choice to the
+    // user.
     ensure!(
         status.contains("yes (estimated)"),
-        "status finds no room, although the pods request no resources"
+        "status finds no free capacity, although the pods request no resources"
     );
     let (_, remedies) = status
         .split_once("To improve this")

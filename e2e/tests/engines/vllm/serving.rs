@@ -114,12 +114,12 @@ struct Expected {
     kept: usize,
 }
 
-/// Evicts group 0 without a cordon, and waits until it has returned and the spare group is gone.
+/// Evicts group 0 without a cordon, and waits until it has returned and the surge group is gone.
 pub(crate) fn evict_only_group(vllm: &Vllm, set: &str) -> Result<()> {
     let patch = json!({"spec": {"disruptionPolicy": {"waitForReplacementSeconds": 720}}});
     kubectl(vllm, &format!("patch lws/{set} --type=merge -p={patch}"))?;
     vllm.evict(&format!("{set}-0"))?;
-    vllm.wait_until("the spare group is gone", || {
+    vllm.wait_until("the surge group is gone", || {
         thread::sleep(REQUEST_INTERVAL);
         Ok(!kubectl(vllm, "get pods -oname")?.contains(&format!("{set}-1")))
     })
@@ -179,7 +179,8 @@ async fn production_example_serves_through_disruptions_and_recovers_from_failure
         check_serving_during(vllm, Expected { groups: 1, kept: 1 }, scale).context("scale-down")?;
 
         let evict = || evict_only_group(vllm, "vllm");
-        check_serving_during(vllm, Expected { groups: 1, kept: 0 }, evict).context("move")?;
+        check_serving_during(vllm, Expected { groups: 1, kept: 0 }, evict)
+            .context("surge eviction")?;
 
         // Both containers exit when a rank dies, and the kubelet may report either one first.
         recover_from(vllm, "SIGKILL", |failure| {

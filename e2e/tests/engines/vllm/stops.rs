@@ -16,7 +16,7 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// A planned stop of groups.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Stop {
-    /// `kubectl drain` for a worker. It cordons the only node, so no spare can start.
+    /// `kubectl drain` for a worker. It cordons the only node, so no surge group can start.
     WorkerDrain,
     WorkerEviction,
     LeaderEviction,

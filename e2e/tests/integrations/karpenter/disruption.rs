@@ -146,7 +146,7 @@ impl Scenario {
             are_gone(&nodes_of_set, nodes)
         })
         .await?;
-        self.check_moved_one_group_at_a_time(ctx, since).await
+        self.check_replaced_one_group_at_a_time(ctx, since).await
     }
 
     async fn consolidation_finishes(
@@ -154,7 +154,7 @@ impl Scenario {
         ctx: &TestContext,
         pool: &mut NodePool<'_>,
     ) -> Result<()> {
-        // Each of these pods needs its own node, and leaves room for half of the set.
+        // Each of these pods needs its own node, and leaves capacity for half of the set.
         for name in ["ballast-0", "ballast-1"] {
             let mut pod = standalone_pod(json!({"name": name}));
             pod["spec"] = ctx.gpu_pod(GPUS_PER_NODE - GPUS_PER_SET / 2)["spec"].take();
@@ -173,7 +173,7 @@ impl Scenario {
         pool.consolidate().await?;
         pool.wait_for_nodes("one node is left", |nodes| nodes.len() == 1)
             .await?;
-        self.check_moved_one_group_at_a_time(ctx, since).await
+        self.check_replaced_one_group_at_a_time(ctx, since).await
     }
 
     async fn drift_leaves_no_gap(self, ctx: &TestContext, pool: &mut NodePool<'_>) -> Result<()> {
@@ -185,10 +185,10 @@ impl Scenario {
         })
         .await?;
         // An Ordinal group can return to another of its drifted nodes.
-        check_moved_without_a_gap(ctx, since, 1..=old.len())
+        check_replaced_without_a_gap(ctx, since, 1..=old.len())
     }
 
-    /// The group has a node to itself, and just fits beside a pod that cannot move.
+    /// The group has a node to itself, and just fits beside a pod that Karpenter may not evict.
     async fn consolidation_leaves_no_gap(
         self,
         ctx: &TestContext,
@@ -209,18 +209,19 @@ impl Scenario {
         ctx.kubectl_line("delete pod ballast").await?;
 
         pool.consolidate().await?;
-        pool.wait_for_nodes("one node is left, or the group moves again", |nodes| {
+        pool.wait_for_nodes("one node is left, or the group is evicted again", |nodes| {
             let state = ctx.state();
             (nodes.len() == 1 && self.is_at_rest(&state)) || surge_evictions(&state) > 1
         })
         .await?;
-        // An Ordinal spare takes the room that Karpenter meant for the group, and frees it once
-        // that has returned on a new node. So the consolidation repeats.
+        // An Ordinal surge group takes the capacity that Karpenter meant for the evicted group. It
+        // frees that capacity once the group has returned on a new node, so the consolidation
+        // repeats.
         let expected = match self.shape {
             Shape::Ordinal => 2..=2,
             Shape::Hash | Shape::Disaggregated => 1..=1,
         };
-        check_moved_without_a_gap(ctx, since, expected)
+        check_replaced_without_a_gap(ctx, since, expected)
     }
 
     /// Starts a group that waits for its replacement, and returns the history position after that.
@@ -237,7 +238,7 @@ impl Scenario {
         Ok(ctx.history_position())
     }
 
-    /// Returns whether the only group serves, and no move is in progress.
+    /// Returns whether the only group serves, and no surge eviction is in progress.
     fn is_at_rest(self, state: &NamespaceState) -> bool {
         state.serving_groups().len() == 1
             && state.pods_of("llm").count() == self.size as usize
@@ -277,7 +278,11 @@ impl Scenario {
         .await
     }
 
-    async fn check_moved_one_group_at_a_time(self, ctx: &TestContext, since: usize) -> Result<()> {
+    async fn check_replaced_one_group_at_a_time(
+        self,
+        ctx: &TestContext,
+        since: usize,
+    ) -> Result<()> {
         self.wait_until_protected(ctx).await?;
         let state = ctx.state();
         let fewest = state.fewest_whole_groups(since, |_| true);
@@ -293,7 +298,7 @@ impl Scenario {
     }
 }
 
-fn check_moved_without_a_gap(
+fn check_replaced_without_a_gap(
     ctx: &TestContext,
     since: usize,
     expected: RangeInclusive<usize>,
@@ -303,7 +308,7 @@ fn check_moved_without_a_gap(
     ensure!(fewest == 1, "no group served for a while");
     ensure!(
         expected.contains(&surge_evictions(&state)),
-        "{} moves were requested",
+        "{} surge evictions were requested",
         surge_evictions(&state)
     );
     Ok(())

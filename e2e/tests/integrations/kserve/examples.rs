@@ -1,4 +1,5 @@
-//! Users of KServe get what the README promises, although they write only LLMInferenceServices.
+//! The claims of the README hold for users of KServe, although they write only
+//! LLMInferenceServices.
 //!
 //! KServe's real reconciler runs the services of `examples/kserve`. Every scenario runs with each
 //! of them, in its own namespace and on its own nodes, each of which fits one pod. A *role* is a
@@ -44,7 +45,7 @@ enum Scenario {
 }
 
 #[tokio::test]
-async fn services_keep_the_promises_of_the_readme() -> Result<()> {
+async fn claims_of_the_readme_hold_for_services() -> Result<()> {
     let scenarios = [
         Scenario::LostNodeAndHang,
         Scenario::Reasons,
@@ -127,7 +128,7 @@ async fn drain_and_update_leave(mut service: Service<'_>, serving: usize) -> Res
         let since = ctx.history_position();
         let [_, worker] = service.group(&set)?;
         ctx.drain_node_of(&worker).await?;
-        ctx.wait_for("the group has moved", |state| is_replaced(state, &worker))
+        ctx.wait_for("the group is replaced", |state| is_replaced(state, &worker))
             .await?;
         check("the drain", &set, since)?;
         ctx.kubectl(&["uncordon", worker.str_at("/spec/nodeName")])
@@ -190,7 +191,7 @@ async fn reason_names_the_trouble(mut service: Service<'_>) -> Result<()> {
     let set = service.set(role);
     // The group stays on its lost node, however late KServe copies the status.
     service.merge_overrides(json!({"failurePolicy": {"nodeLost": {"afterSeconds": 3600}}}))?;
-    ctx.add_gpu_nodes("spare", SIZE, GPUS).await?;
+    ctx.add_gpu_nodes("extra", SIZE, GPUS).await?;
     service.start(1).await?;
     let healthy = service.manifest.clone();
 

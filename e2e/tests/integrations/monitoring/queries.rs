@@ -113,7 +113,8 @@ async fn create_sets(ctx: &TestContext) -> Result<()> {
     ctx.wait_for_steady_state().await
 }
 
-/// Crashes every worker, and then causes two rollouts, a denial, a move and a partial group.
+/// Crashes every worker, and then causes two rollouts, a denial, a surge eviction and a partially
+/// scheduled group.
 async fn disturb_sets(ctx: &TestContext) -> Result<()> {
     let workers: Vec<String> = ctx
         .state()

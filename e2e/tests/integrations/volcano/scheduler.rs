@@ -86,7 +86,7 @@ async fn whole_groups_are_placed_by_queue_and_priority() -> Result<()> {
         // A failed scenario does not keep the others from running.
         let gang = for_all_cases(ctx, group_that_half_fits_gets_no_node).await;
         let queue = for_all_cases(ctx, queue_capability_holds_a_group_back).await;
-        let priority = for_all_cases(ctx, higher_priority_gets_the_freed_room).await;
+        let priority = for_all_cases(ctx, higher_priority_gets_the_freed_capacity).await;
         gang.and(queue).and(priority)
     })
     .await
@@ -134,7 +134,7 @@ async fn group_that_half_fits_gets_no_node(ctx: &TestContext, case: Case) -> Res
     ensure_one_serves_and_one_waits(ctx).await?;
 
     // So far, `minResources` has kept the second PodGroup from being admitted. Once the cluster
-    // seems to have room, only `minMember` keeps its pods off the free node.
+    // seems to have enough capacity, only `minMember` keeps its pods off the free node.
     pool.add_unusable_node(SIZE).await?;
     wait_for("Volcano has admitted the waiting PodGroup", async || {
         let groups = pool.pod_groups().await?;
@@ -156,8 +156,8 @@ async fn group_that_half_fits_gets_no_node(ctx: &TestContext, case: Case) -> Res
 }
 
 async fn queue_capability_holds_a_group_back(ctx: &TestContext, case: Case) -> Result<()> {
-    // With several queues, Volcano gives each slightly less than all of a resource. The node to
-    // spare leaves the capability as the only limit.
+    // With several queues, Volcano gives each slightly less than all of a resource. With one extra
+    // node, the queue's `capability` is the only limit.
     let pool = VolcanoPool::create(ctx, 2 * SIZE + 1).await?;
     pool.limit_queue(SIZE).await?;
     let mut queued = case.build(set(&pool, "llm", 2, OLD));
@@ -168,7 +168,7 @@ async fn queue_capability_holds_a_group_back(ctx: &TestContext, case: Case) -> R
     wait_for_groups(ctx, 2, 0).await
 }
 
-async fn higher_priority_gets_the_freed_room(ctx: &TestContext, case: Case) -> Result<()> {
+async fn higher_priority_gets_the_freed_capacity(ctx: &TestContext, case: Case) -> Result<()> {
     let pool = VolcanoPool::create(ctx, SIZE).await?;
     ctx.create(case.build(set(&pool, "first", 1, OLD))).await?;
     wait_for_groups(ctx, 1, 0).await?;
@@ -277,7 +277,7 @@ async fn rollout_ends(ctx: &TestContext, (case, rollout): (Case, Rollout)) -> Re
     .await
 }
 
-/// The nodes have room for another group of each role, but the queue has none.
+/// The nodes have free capacity for another group of each role, but the queue has none.
 async fn rollout_ends_in_a_full_queue(ctx: &TestContext, case: Case) -> Result<()> {
     const GROUPS: usize = 3;
     let pool = VolcanoPool::create(ctx, 2 * GROUPS * SIZE).await?;

@@ -1,4 +1,4 @@
-//! Quota and claims are room like any other.
+//! Quota and ResourceClaims count as capacity, like the resources of a node.
 //!
 //! The sets have the recommended policies. Each node fits one pod, and a group has two. Fixtures
 //! and terms are defined in [`lws_e2e`].
@@ -45,12 +45,14 @@ async fn groups_get_their_quota_and_their_claims() -> Result<()> {
     let scenario = async |ctx: &TestContext, (case, source)| {
         ctx.use_gpus(source, 1).await?;
         match case {
-            Case::DividedQuota(shape) => one_of_two_leaders_yields(ctx, shape).await,
+            Case::DividedQuota(shape) => one_of_two_leaders_is_reclaimed(ctx, shape).await,
             Case::MistypedImage(shape) => corrected_image_gets_the_quota(ctx, shape).await,
             Case::MistypedSelector(shape) => corrected_selector_gets_the_quota(ctx, shape).await,
-            Case::RejectedLeader(shape) => half_group_yields_to_a_single_pod(ctx, shape).await,
+            Case::RejectedLeader(shape) => {
+                half_group_is_reclaimed_for_a_single_pod(ctx, shape).await
+            }
             Case::SurgeAndUnavailable(shape) => rollout_ends_under_the_quota(ctx, shape).await,
-            Case::TwoHalfGroups(shape) => one_of_two_sets_yields(ctx, shape).await,
+            Case::TwoHalfGroups(shape) => one_of_two_sets_is_reclaimed(ctx, shape).await,
             Case::LostNode(is_leader) => ordinal_group_leaves_a_lost_node(ctx, is_leader).await,
         }
     };
@@ -75,7 +77,7 @@ async fn wait_for_one_group(ctx: &TestContext) -> Result<()> {
 }
 
 /// The quota fits one group. The leaders come first, as they can after a crash.
-async fn one_of_two_leaders_yields(ctx: &TestContext, shape: Shape) -> Result<()> {
+async fn one_of_two_leaders_is_reclaimed(ctx: &TestContext, shape: Shape) -> Result<()> {
     ctx.create_gpu_quota(2).await?;
     let leaders_first = json!({"startupPolicy": "LeaderReady"});
     ctx.apply(shape.build(set(ctx, 2, OLD).spec(leaders_first)))
@@ -122,7 +124,7 @@ async fn corrected_selector_gets_the_quota(ctx: &TestContext, shape: Shape) -> R
 }
 
 /// The quota fits one pod, and half a group has taken it.
-async fn half_group_yields_to_a_single_pod(ctx: &TestContext, shape: Shape) -> Result<()> {
+async fn half_group_is_reclaimed_for_a_single_pod(ctx: &TestContext, shape: Shape) -> Result<()> {
     ctx.add_gpu_nodes("a", 2, 1).await?;
     ctx.create_gpu_quota(1).await?;
     ctx.apply(shape.build(set(ctx, 1, OLD))).await?;
@@ -133,7 +135,7 @@ async fn half_group_yields_to_a_single_pod(ctx: &TestContext, shape: Shape) -> R
     wait_for_one_group(ctx).await
 }
 
-/// No group yields here, because the order of starts is enough.
+/// No group is reclaimed here, because starting the new groups in order is enough.
 async fn rollout_ends_under_the_quota(ctx: &TestContext, shape: Shape) -> Result<()> {
     let set = |image| {
         let set = set(ctx, 2, image).max_unavailable(1);
@@ -148,7 +150,7 @@ async fn rollout_ends_under_the_quota(ctx: &TestContext, shape: Shape) -> Result
 }
 
 /// The sets have claim templates of different names, and each leader gets one of two nodes.
-async fn one_of_two_sets_yields(ctx: &TestContext, shape: Shape) -> Result<()> {
+async fn one_of_two_sets_is_reclaimed(ctx: &TestContext, shape: Shape) -> Result<()> {
     let mut label = vec!["label".to_owned(), "node".to_owned()];
     for (count, name) in [(1, "first"), (2, "second")] {
         label.extend(ctx.add_gpu_nodes(name, 1, 1).await?);

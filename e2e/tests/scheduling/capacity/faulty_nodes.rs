@@ -172,7 +172,7 @@ impl<'a> Run<'a> {
     async fn next_start(&mut self) -> Result<Vec<Object>> {
         let size = self.size;
         self.next_pods(|mut pods| {
-            // The workers of a group that has yielded can outlast their leader.
+            // The workers of a reclaimed group can outlast their leader.
             let leader = pods.iter().find(|pod| pod.is_leader())?.clone();
             pods.retain(|pod| pod.label(label::GROUP_KEY) == leader.label(label::GROUP_KEY));
             pods.sort_by_key(|pod| !pod.is_leader());
@@ -235,7 +235,11 @@ impl<'a> Run<'a> {
             holds(&avoided.filter_map(Value::as_str).collect())
         };
         self.ctx
-            .wait_for_within(TIMEOUT, "the suspects are as expected", has_avoided_nodes)
+            .wait_for_within(
+                TIMEOUT,
+                "the avoided nodes are as expected",
+                has_avoided_nodes,
+            )
             .await
     }
 
@@ -253,7 +257,7 @@ fn policies() -> Value {
     json!({"failurePolicy": {"startupDeadlineSeconds": 3600}, "capacityPolicy": {}})
 }
 
-/// Returns a part of a spec, with which one failure makes suspects.
+/// Returns a part of a spec with which nodes are avoided after a single failure.
 fn after_one_failure() -> Value {
     json!({"capacityPolicy": {"avoidNodes": {"afterFailures": 1}}})
 }
@@ -369,7 +373,7 @@ async fn node_that_was_already_faulty_costs_one_more_start() -> Result<()> {
 #[tokio::test]
 async fn rejections_count_only_for_new_groups() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        ctx.for_every_shape(1, reboot_makes_no_suspect).await?;
+        ctx.for_every_shape(1, rebooted_node_is_not_avoided).await?;
         ctx.for_every_shape(1, node_that_rejects_every_pod_is_left)
             .await
     })
@@ -377,7 +381,7 @@ async fn rejections_count_only_for_new_groups() -> Result<()> {
 }
 
 /// After a reboot, a kubelet rejects its old pods until the device plugin has registered.
-async fn reboot_makes_no_suspect(ctx: &TestContext, shape: Shape) -> Result<()> {
+async fn rebooted_node_is_not_avoided(ctx: &TestContext, shape: Shape) -> Result<()> {
     ctx.add_gpu_nodes("a", 1, 8).await?;
     let lws = LwsBuilder::new("llm", 4, 2).pod(pod(ctx, OLD, 1));
     ctx.apply(shape.build(lws.spec(policies()))).await?;
@@ -411,8 +415,8 @@ async fn node_that_rejects_every_pod_is_left(ctx: &TestContext, shape: Shape) ->
     let faulty = node(&run.serving()?[1]).to_owned();
     let is_doomed = |pod: &Object| node(pod) == faulty;
     run.crash().await?;
-    // Two rejections make a suspect. Kubernetes can replace each of these pods before the manager
-    // has reacted.
+    // After two rejections, the node is avoided. Kubernetes can replace each of these pods before
+    // the manager has reacted.
     for rejections in 0.. {
         let pods = run
             .next_pods(|pods| match pods.iter().find(|pod| is_doomed(pod)) {
@@ -436,7 +440,7 @@ async fn node_that_rejects_every_pod_is_left(ctx: &TestContext, shape: Shape) ->
 }
 
 #[tokio::test]
-async fn failed_starts_that_a_retry_cures_move_no_group() -> Result<()> {
+async fn failed_starts_that_a_retry_cures_keep_the_group_on_its_nodes() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.for_every_shape(1, engine_fills_a_cache).await?;
         ctx.for_every_shape(1, model_store_is_down).await
@@ -475,10 +479,10 @@ async fn model_store_is_down(ctx: &TestContext, shape: Shape) -> Result<()> {
 #[tokio::test]
 async fn rack_that_is_too_small_keeps_no_group_down() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        ctx.for_every_shape(1, two_failures_cost_no_yield).await?;
+        ctx.for_every_shape(1, two_failures_cost_no_reclaim).await?;
         tokio::try_join!(
-            ctx.for_every_shape(1, three_crashes_cost_one_yield),
-            ctx.for_every_shape(1, small_rack_outweighs_suspects_and_own_preferences),
+            ctx.for_every_shape(1, three_crashes_cost_one_reclaim),
+            ctx.for_every_shape(1, small_rack_outweighs_avoided_nodes_and_own_preferences),
         )
         .map(drop)
     })
@@ -489,20 +493,22 @@ async fn rack_that_is_too_small_keeps_no_group_down() -> Result<()> {
 async fn beside_a_small_rack(ctx: &TestContext, shape: Shape, mut spec: Value) -> Result<Run<'_>> {
     spec["placementPolicy"] = json!({"type": "ExclusiveTopology", "topology": "rack"});
     let mut run = Run::start(ctx, shape, [4, 3], spec).await?;
-    // With this deadline, the first group could yield while its nodes are not ready yet.
+    // With this deadline, the first group could be reclaimed while its nodes are not ready yet, so
+    // set the deadline only now.
     run.spec["capacityPolicy"]["schedulingDeadlineSeconds"] = json!(DEADLINE.as_secs());
     run.apply(OLD).await?;
     Ok(run)
 }
 
-/// Fails if more than `most` leaders have been in the small rack, which only a yield ends.
+/// Fails if more than `most` leaders have been in the small rack. A group leaves that rack only if
+/// it is reclaimed.
 fn ensure_reclaims(ctx: &TestContext, most: usize) -> Result<()> {
     let reclaims = count_pods(ctx, |pod| pod.is_leader() && node(pod).contains("-b-"));
-    ensure!(reclaims <= most, "{reclaims} groups have yielded");
+    ensure!(reclaims <= most, "{reclaims} groups were reclaimed");
     Ok(())
 }
 
-async fn two_failures_cost_no_yield(ctx: &TestContext, shape: Shape) -> Result<()> {
+async fn two_failures_cost_no_reclaim(ctx: &TestContext, shape: Shape) -> Result<()> {
     let mut run = beside_a_small_rack(ctx, shape, json!({})).await?;
     run.crash().await?;
     run.fail_starts(1).await?;
@@ -510,7 +516,7 @@ async fn two_failures_cost_no_yield(ctx: &TestContext, shape: Shape) -> Result<(
     ensure_reclaims(ctx, 0)
 }
 
-async fn three_crashes_cost_one_yield(ctx: &TestContext, shape: Shape) -> Result<()> {
+async fn three_crashes_cost_one_reclaim(ctx: &TestContext, shape: Shape) -> Result<()> {
     let mut run = beside_a_small_rack(ctx, shape, json!({})).await?;
     for _ in 0..3 {
         run.crash().await?;
@@ -521,7 +527,7 @@ async fn three_crashes_cost_one_yield(ctx: &TestContext, shape: Shape) -> Result
 }
 
 /// The template prefers the whole pool, and above all the small rack.
-async fn small_rack_outweighs_suspects_and_own_preferences(
+async fn small_rack_outweighs_avoided_nodes_and_own_preferences(
     ctx: &TestContext,
     shape: Shape,
 ) -> Result<()> {
@@ -535,10 +541,10 @@ async fn small_rack_outweighs_suspects_and_own_preferences(
 }
 
 #[tokio::test]
-async fn failures_that_no_node_causes_leave_no_lasting_suspect() -> Result<()> {
+async fn failures_that_no_node_causes_leave_no_node_avoided() -> Result<()> {
     on_shared_cluster(async |ctx| {
         tokio::try_join!(
-            ctx.for_every_shape(1, suspects_are_used_if_no_other_node_fits),
+            ctx.for_every_shape(1, avoided_nodes_are_used_if_no_other_node_fits),
             ctx.for_every_shape(1, earlier_outage_does_not_prolong_the_search),
             ctx.for_every_shape(1, bad_image_steers_no_other_revision),
         )
@@ -547,7 +553,10 @@ async fn failures_that_no_node_causes_leave_no_lasting_suspect() -> Result<()> {
     .await
 }
 
-async fn suspects_are_used_if_no_other_node_fits(ctx: &TestContext, shape: Shape) -> Result<()> {
+async fn avoided_nodes_are_used_if_no_other_node_fits(
+    ctx: &TestContext,
+    shape: Shape,
+) -> Result<()> {
     let mut run = Run::start(ctx, shape, [2, 0], json!({})).await?;
     run.crash().await?;
     run.fail_starts(2).await?;

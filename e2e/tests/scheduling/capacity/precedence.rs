@@ -1,4 +1,4 @@
-//! A group that cannot serve keeps no room from one that can, with the real scheduler.
+//! A group that cannot serve releases its capacity to a group that can, with the real scheduler.
 //!
 //! The sets have the recommended policies. Each node fits one pod, and a group has two. Fixtures
 //! and terms are defined in [`lws_e2e`].
@@ -31,7 +31,7 @@ enum Case {
 }
 
 #[tokio::test]
-async fn room_goes_to_the_groups_that_can_serve() -> Result<()> {
+async fn capacity_goes_to_the_groups_that_can_serve() -> Result<()> {
     let mut cases = Vec::from(["Ordinal", "Hash"].map(Case::PoolsByAffinity));
     for case in [
         Case::MistypedImage,
@@ -65,19 +65,21 @@ async fn room_goes_to_the_groups_that_can_serve() -> Result<()> {
             ctx.lose_node_of(&leader).await?;
             wait_for_recovery(ctx, &leader, roles(shape)).await
         }
-        Case::CancelledDrain(shape) => pending_spare_ends_with_its_drain(ctx, shape).await,
+        Case::CancelledDrain(shape) => pending_surge_group_ends_with_its_drain(ctx, shape).await,
         Case::LostDuringSurgeEviction(shape) => {
-            move_ends_if_the_drained_node_is_lost(ctx, shape).await
+            surge_eviction_ends_if_the_drained_node_is_lost(ctx, shape).await
         }
         Case::DeletedNode(shape) => deleted_node_delays_no_replacement(ctx, shape).await,
         Case::DeletedDuringSurgeEviction(shape) => {
-            spare_stays_if_the_node_is_deleted(ctx, shape).await
+            surge_group_stays_if_the_node_is_deleted(ctx, shape).await
         }
         Case::PartiallyScheduledSurgeGroup(shape) => {
-            partial_spare_yields_to_a_plain_pod(ctx, shape).await
+            surge_group_is_reclaimed_for_a_plain_pod(ctx, shape).await
         }
-        Case::UnusableNode(shape) => group_yields_a_node_that_it_cannot_use(ctx, shape).await,
-        Case::PoolsByAffinity(identity) => role_moves_beside_a_pending_one(ctx, identity).await,
+        Case::UnusableNode(shape) => group_releases_a_node_that_it_cannot_use(ctx, shape).await,
+        Case::PoolsByAffinity(identity) => {
+            surge_eviction_beside_a_pending_role(ctx, identity).await
+        }
     };
     on_shared_cluster(async |ctx| ctx.for_every_case(15, cases, scenario).await).await
 }
@@ -101,7 +103,7 @@ fn set(ctx: &TestContext, groups: usize, image: &str) -> LwsBuilder {
         }))
 }
 
-fn reclaiming_soon(set: LwsBuilder) -> LwsBuilder {
+fn with_short_deadline(set: LwsBuilder) -> LwsBuilder {
     set.spec(json!({"capacityPolicy": {"schedulingDeadlineSeconds": 5}}))
 }
 
@@ -115,11 +117,12 @@ async fn start_set(ctx: &TestContext, shape: Shape, set: LwsBuilder) -> Result<(
     ctx.wait_for_steady_state().await
 }
 
-/// Starts a drain that gives up while its eviction waits for a spare.
+/// Starts a drain that times out while its eviction waits for a surge group.
 async fn time_out_a_drain(ctx: &TestContext, node: &str) -> Result<()> {
     let drain = format!("drain {node} --timeout=4s");
     ensure!(ctx.kubectl_line(&drain).await.is_err(), "nothing waited");
-    ctx.wait_for("a group moves", has_surge_eviction).await
+    ctx.wait_for("a surge eviction begins", has_surge_eviction)
+        .await
 }
 
 fn has_surge_eviction(state: &NamespaceState) -> bool {
@@ -172,7 +175,7 @@ async fn stall_a_rollout(ctx: &TestContext, shape: Shape) -> Result<Object> {
     Ok(first_group(ctx)?.0)
 }
 
-async fn pending_spare_ends_with_its_drain(ctx: &TestContext, shape: Shape) -> Result<()> {
+async fn pending_surge_group_ends_with_its_drain(ctx: &TestContext, shape: Shape) -> Result<()> {
     let pods = 2 * roles(shape);
     ctx.add_gpu_nodes("a", pods + 2, 1).await?;
     start(ctx, shape).await?;
@@ -186,15 +189,20 @@ async fn pending_spare_ends_with_its_drain(ctx: &TestContext, shape: Shape) -> R
     wait_for_unschedulable(ctx, 2).await?;
     ctx.kubectl(&["uncordon", node]).await?;
     wait_for_only(ctx, OLD, pods + 2).await?;
-    ctx.wait_for("the move has ended", |state| !has_surge_eviction(state))
-        .await?;
+    ctx.wait_for("the surge eviction has ended", |state| {
+        !has_surge_eviction(state)
+    })
+    .await?;
 
     let crashed = ctx.state().pod("neighbor-0-1").clone();
     ctx.restart_container(crashed.name(), "c").await?;
     wait_for_recovery(ctx, &crashed, roles(shape) + 1).await
 }
 
-async fn move_ends_if_the_drained_node_is_lost(ctx: &TestContext, shape: Shape) -> Result<()> {
+async fn surge_eviction_ends_if_the_drained_node_is_lost(
+    ctx: &TestContext,
+    shape: Shape,
+) -> Result<()> {
     ctx.add_gpu_nodes("a", 2 * roles(shape) + 4, 1).await?;
     start(ctx, shape).await?;
     let (leader, _) = first_group(ctx)?;
@@ -234,7 +242,7 @@ async fn deleted_node_delays_no_replacement(ctx: &TestContext, shape: Shape) -> 
     .await
 }
 
-async fn spare_stays_if_the_node_is_deleted(ctx: &TestContext, shape: Shape) -> Result<()> {
+async fn surge_group_stays_if_the_node_is_deleted(ctx: &TestContext, shape: Shape) -> Result<()> {
     ctx.add_gpu_nodes("a", 2 * roles(shape), 1).await?;
     start(ctx, shape).await?;
     let (leader, _) = first_group(ctx)?;
@@ -243,21 +251,21 @@ async fn spare_stays_if_the_node_is_deleted(ctx: &TestContext, shape: Shape) -> 
     wait_for_unschedulable(ctx, 2).await?;
     let is_surge_group = |pod: &&Object| pod.is_leader() && !pod.is("PodScheduled");
     let surge_group = ctx.state().all(Kind::Pod).find(is_surge_group).cloned();
-    let surge_group = surge_group.context("no spare exists")?;
+    let surge_group = surge_group.context("no surge group exists")?;
     ctx.block_termination(&[leader.name()]).await?;
     ctx.kubectl(&["delete", "node", node]).await?;
     ctx.wait_for_removal(Kind::Pod, leader.name()).await?;
     ctx.add_gpu_nodes("b", 1, 1).await?;
     wait_for_recovery(ctx, &leader, roles(shape)).await?;
     let has_stayed = ctx.state().serving_uids().contains(surge_group.uid());
-    ensure!(has_stayed, "the spare was withdrawn");
+    ensure!(has_stayed, "the surge group was withdrawn");
     Ok(())
 }
 
-async fn partial_spare_yields_to_a_plain_pod(ctx: &TestContext, shape: Shape) -> Result<()> {
+async fn surge_group_is_reclaimed_for_a_plain_pod(ctx: &TestContext, shape: Shape) -> Result<()> {
     let pods = 2 * roles(shape);
     ctx.add_gpu_nodes("a", pods, 1).await?;
-    start_set(ctx, shape, reclaiming_soon(set(ctx, roles(shape), OLD))).await?;
+    start_set(ctx, shape, with_short_deadline(set(ctx, roles(shape), OLD))).await?;
     let (leader, _) = first_group(ctx)?;
     time_out_a_drain(ctx, leader.str_at("/spec/nodeName")).await?;
     let since = ctx.history_position();
@@ -266,12 +274,12 @@ async fn partial_spare_yields_to_a_plain_pod(ctx: &TestContext, shape: Shape) ->
     ctx.add_gpu_nodes("b", 1, 1).await?;
     wait_for_bound_pods(ctx, pods + 1).await?;
     add_batch_pod(ctx, "neighbor").await?;
-    ctx.wait_for("the neighbor runs, and a spare is pending", |state| {
+    ctx.wait_for("the neighbor runs, and the surge is pending", |state| {
         let pending = state.all(Kind::Pod).filter(|pod| !pod.is("PodScheduled"));
         state.pod("neighbor").is_ready() && pending.count() == 2
     })
     .await?;
-    ctx.wait_for_event("Normal", "GroupReclaimed", "only a spare")
+    ctx.wait_for_event("Normal", "GroupReclaimed", "only a surge group")
         .await?;
     let fewest = ctx.state().fewest_whole_groups(since, is_member);
     ensure!(fewest == roles(shape), "only {fewest} groups served");
@@ -279,11 +287,11 @@ async fn partial_spare_yields_to_a_plain_pod(ctx: &TestContext, shape: Shape) ->
 }
 
 /// Two leaders have the only two nodes, and the workers of one set select no node at all.
-async fn group_yields_a_node_that_it_cannot_use(ctx: &TestContext, shape: Shape) -> Result<()> {
+async fn group_releases_a_node_that_it_cannot_use(ctx: &TestContext, shape: Shape) -> Result<()> {
     let node = ctx.add_gpu_nodes("a", 1, 1).await?.remove(0);
     let set = |name, workers: Value| {
         let leader = json!({"leaderTemplate": pod(ctx, OLD, 1)});
-        let lws = reclaiming_soon(set(ctx, 1, OLD)).metadata(json!({"name": name}));
+        let lws = with_short_deadline(set(ctx, 1, OLD)).metadata(json!({"name": name}));
         shape.build(
             lws.group(leader)
                 .pod(json!({"spec": {"nodeSelector": workers}})),
@@ -301,8 +309,9 @@ async fn group_yields_a_node_that_it_cannot_use(ctx: &TestContext, shape: Shape)
         .await
 }
 
-/// Prefill lacks a node in its own pool, which says nothing about the room for a spare of decode.
-async fn role_moves_beside_a_pending_one(ctx: &TestContext, identity: &str) -> Result<()> {
+/// Prefill lacks a node in its own pool, which says nothing about the capacity for a surge group of
+/// decode.
+async fn surge_eviction_beside_a_pending_role(ctx: &TestContext, identity: &str) -> Result<()> {
     let role = |name: &str, groups| -> Value {
         let rack = json!({"key": "rack", "operator": "In", "values": [name]});
         let required = json!({"nodeSelectorTerms": [{"matchExpressions": [rack]}]});

@@ -33,9 +33,10 @@ async fn crash_roll_and_drain(ctx: &TestContext, shape: Shape) -> Result<()> {
     ctx.apply(set(NEW)).await?;
     wait_for_only(ctx, NEW, 4).await?;
 
-    // The only spare node is taken. `kubectl drain` could also evict the pods of other tests.
-    add_batch_pod(ctx, "batch-spare").await?;
-    ctx.add_gpu_nodes("spare", 1, 1).await?;
+    // A batch pod takes the only free node. `kubectl drain` could also evict the pods of other
+    // tests.
+    add_batch_pod(ctx, "batch-extra").await?;
+    ctx.add_gpu_nodes("extra", 1, 1).await?;
     add_batch_pod(ctx, "batch-drain").await?;
     let (leader, worker) = first_group(ctx)?;
     ctx.kubectl(&["cordon", worker.str_at("/spec/nodeName")])

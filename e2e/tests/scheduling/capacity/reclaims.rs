@@ -1,4 +1,5 @@
-//! Partial groups yield to each other, with the real scheduler.
+//! lws reclaims the capacity of partially scheduled groups that block each other, with the real
+//! scheduler.
 //!
 //! Each scenario is a function of the [`Shape`]. The main ones also run in `cluster/features`.
 //!
@@ -17,7 +18,7 @@ use lws_e2e::fixtures::capacity::{wait_for_unschedulable, with_rack_affinity};
 use lws_e2e::{Kind, NamespaceState, Shape, TestContext, Verb, on_own_cluster, on_shared_cluster};
 use serde_json::json;
 
-async fn nothing_yields_with_enough_room(ctx: &TestContext, shape: Shape) -> Result<()> {
+async fn nothing_is_reclaimed_with_enough_capacity(ctx: &TestContext, shape: Shape) -> Result<()> {
     ctx.add_gpu_nodes("a", 4, 1).await?;
     ctx.create(shape.build(set(ctx, "llm", 2, 2))).await?;
     wait_for_serving(ctx, 2).await?;
@@ -34,7 +35,7 @@ async fn retries_back_off_if_no_rack_fits(ctx: &TestContext, shape: Shape) -> Re
     ctx.add_gpu_nodes("b", 1, 1).await?;
     ctx.create(shape.build(exclusive(set(ctx, "llm", 1, 2))))
         .await?;
-    // Returns the stored time of the end of a round, and that of the next yield.
+    // Returns the stored time at which a round of reclaims ended, and the time of the next reclaim.
     let pause = |state: &NamespaceState, rounds: u32| {
         state.versions(Kind::Lws).find_map(|lws| {
             let reclaims = lws.at("/status/reclaims");
@@ -49,7 +50,7 @@ async fn retries_back_off_if_no_rack_fits(ctx: &TestContext, shape: Shape) -> Re
         })
     };
     for rounds in [1, 2] {
-        let description = format!("a yield follows {rounds} unsuccessful round(s)");
+        let description = format!("a reclaim follows {rounds} unsuccessful round(s)");
         ctx.wait_for(&description, |state| pause(state, rounds).is_some())
             .await?;
         let (ungated, reclaimed) = pause(&ctx.state(), rounds).expect("it was observed");
@@ -59,12 +60,12 @@ async fn retries_back_off_if_no_rack_fits(ctx: &TestContext, shape: Shape) -> Re
 }
 
 #[tokio::test]
-async fn every_shape_yields_only_when_it_helps() -> Result<()> {
+async fn every_shape_reclaims_only_when_it_helps() -> Result<()> {
     on_shared_cluster(async |ctx| {
         tokio::try_join!(
             ctx.for_every_shape(1, other_groups_serve_once_nodes_are_added),
             ctx.for_every_shape(1, one_of_two_sets_serves),
-            ctx.for_every_shape(1, nothing_yields_with_enough_room),
+            ctx.for_every_shape(1, nothing_is_reclaimed_with_enough_capacity),
             ctx.for_every_shape(1, async |ctx, shape| group_leaves_a_small_rack(
                 ctx, shape, exclusive
             )
@@ -77,7 +78,7 @@ async fn every_shape_yields_only_when_it_helps() -> Result<()> {
 }
 
 #[tokio::test]
-async fn group_with_a_pod_affinity_moves_to_a_rack_that_fits() -> Result<()> {
+async fn group_with_a_pod_affinity_restarts_in_a_rack_that_fits() -> Result<()> {
     let scenario = async |ctx: &TestContext, shape| {
         group_leaves_a_small_rack(ctx, shape, with_rack_affinity).await
     };
@@ -86,7 +87,7 @@ async fn group_with_a_pod_affinity_moves_to_a_rack_that_fits() -> Result<()> {
 
 /// A scale-down removes the highest indexes, so they should not be the ones that serve.
 #[tokio::test]
-async fn highest_index_yields_first() -> Result<()> {
+async fn highest_index_is_reclaimed_first() -> Result<()> {
     on_shared_cluster(async |ctx| {
         // The workers wait for a node label, so that each of the 6 groups gets one node.
         let nodes = ctx.add_gpu_nodes("a", 6, 1).await?.join(" ");
@@ -115,7 +116,10 @@ async fn highest_index_yields_first() -> Result<()> {
             .filter(|it| it.kind == Kind::Pod && it.verb == Verb::Deleted && it.object.is_leader())
             .map(|it| it.object.name().to_owned())
             .collect();
-        ensure!(reclaimed.iter().rev().is_sorted(), "yielded: {reclaimed:?}");
+        ensure!(
+            reclaimed.iter().rev().is_sorted(),
+            "reclaimed: {reclaimed:?}"
+        );
 
         ctx.scale("llm", 2).await?;
         ctx.wait_for_available("llm").await?;
@@ -151,14 +155,14 @@ async fn as_many_groups_serve_as_fit_although_the_manager_is_killed() -> Result<
                 }
                 tokio::time::sleep(Duration::from_secs(2)).await;
             }
-            // The runs end the test, also if they need fewer yields than there are kills.
+            // The runs end the test, also if they need fewer reclaims than there are kills.
             std::future::pending::<Result<()>>().await
         };
         tokio::select! {
             result = ctx.for_every_shape(10, groups_that_fit_serve) => result?,
             result = kill_during_reclaims => result?,
         }
-        assert!(kills.get() > 0, "no group yielded");
+        assert!(kills.get() > 0, "no group was reclaimed");
         Ok(())
     })
     .await

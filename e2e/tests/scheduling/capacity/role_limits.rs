@@ -17,7 +17,7 @@ use serde_json::json;
 use tokio::time::{sleep, timeout};
 
 const IDENTITIES: [&str; 2] = ["Ordinal", "Hash"];
-/// Times above and below the minute after which a DisaggregatedSet makes room.
+/// Times above and below the minute after which a DisaggregatedSet releases capacity.
 const OVER_A_MINUTE: Duration = Duration::from_secs(80);
 const UNDER_A_MINUTE: Duration = Duration::from_secs(50);
 const QUEUE_GATE: &str = "e2e.lws/queue";
@@ -48,7 +48,7 @@ enum Case {
 
 /// The cases mostly wait, so they run at the same time.
 #[tokio::test]
-async fn rollout_stops_a_model_only_without_room_and_if_no_role_forbids_it() -> Result<()> {
+async fn rollout_stops_a_model_only_without_capacity_and_if_no_role_forbids_it() -> Result<()> {
     let cases = [
         (Model::LlmD, Case::FreeNodes),
         (Model::LlmD, Case::BadImage),
@@ -80,7 +80,9 @@ async fn rollout_stops_a_model_only_without_room_and_if_no_role_forbids_it() -> 
             Case::BadImage => old_revision_outlasts_a_bad_image(run).await,
             Case::OneNode => serves_until_there_is_capacity(run, 8, 1).await,
             Case::ScaleUpOnFullNode => serves_until_there_is_capacity(run, 5, 2).await,
-            Case::HungPrefillInFullRack => hung_prefill_makes_room_for_its_replacement(run).await,
+            Case::HungPrefillInFullRack => {
+                hung_prefill_releases_capacity_for_its_replacement(run).await
+            }
             Case::HungPrefillOnSharedNode => decode_gets_the_free_capacity_first(run).await,
             Case::DeadPrefill(gpus) => {
                 fix_of_a_dead_prefill_waits_for_the_printed_command(run, gpus).await
@@ -95,7 +97,7 @@ async fn rollout_stops_a_model_only_without_room_and_if_no_role_forbids_it() -> 
 }
 
 #[tokio::test]
-async fn roles_of_one_and_two_groups_finish_without_spare_room() -> Result<()> {
+async fn roles_of_one_and_two_groups_finish_without_free_capacity() -> Result<()> {
     let rollouts = [Full::Nodes, Full::GpuQuota].map(|full| {
         IDENTITIES.map(|identity| Rollout::new(full, identity, &[(1, 2, 1), (2, 2, 1)], (0, 1)))
     });
@@ -242,8 +244,9 @@ async fn serves_until_there_is_capacity(run: Run<'_>, gpus: u32, prefill: usize)
     ensure_never_down(ctx, since)
 }
 
-/// Each role has a rack of its own, and only that of decode has room for another group.
-async fn hung_prefill_makes_room_for_its_replacement(run: Run<'_>) -> Result<()> {
+/// Each role has a rack of its own, and only the rack of decode has free capacity for another
+/// group.
+async fn hung_prefill_releases_capacity_for_its_replacement(run: Run<'_>) -> Result<()> {
     let ctx = run.ctx;
     let in_rack = |set: DsBuilder, role| {
         let group = json!({"workerTemplate": {"spec": {"nodeSelector": {"rack": role}}}});
@@ -346,5 +349,7 @@ async fn corrected_install_starts_at_once(run: Run<'_>, case: Case) -> Result<()
         }
     }
     let rollout = timeout(UNDER_A_MINUTE, run.roll_out(NEW)).await;
-    rollout.context("the correction waited for room")?.map(drop)
+    rollout
+        .context("the correction waited for capacity")?
+        .map(drop)
 }

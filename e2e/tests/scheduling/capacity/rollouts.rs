@@ -1,4 +1,4 @@
-//! Rollouts finish in exactly the room that the set already uses, without `capacityPolicy`.
+//! Rollouts finish with exactly the capacity that the set already uses, without `capacityPolicy`.
 //!
 //! Fixtures and terms are defined in [`lws_e2e`].
 
@@ -105,7 +105,7 @@ async fn passes_a_confined_group(ctx: &TestContext, (identity, tie): (&str, Tie)
 }
 
 #[tokio::test]
-async fn rollout_passes_a_group_that_cannot_use_the_freed_room() -> Result<()> {
+async fn rollout_passes_a_group_that_cannot_use_the_freed_capacity() -> Result<()> {
     let mut cases = Vec::new();
     for tie in [Tie::Affinity, Tie::AffinityInRole, Tie::ExclusiveSubgroup] {
         cases.extend([("Ordinal", tie), ("Hash", tie)]);
@@ -114,7 +114,7 @@ async fn rollout_passes_a_group_that_cannot_use_the_freed_room() -> Result<()> {
 }
 
 /// Two engines of 4 GPUs become four of 2. The new routers have nodes, but no engine to be ready.
-async fn makes_room_beside_routers(ctx: &TestContext, identity: &str) -> Result<()> {
+async fn releases_capacity_beside_routers(ctx: &TestContext, identity: &str) -> Result<()> {
     let manifest = |groups: i64, gpus: u32, image: &str| -> Value {
         let role = LwsBuilder::new("llm", groups, 1).identity(identity);
         let engine = role.clone().pod(pod(ctx, image, gpus));
@@ -141,9 +141,9 @@ async fn makes_room_beside_routers(ctx: &TestContext, identity: &str) -> Result<
 }
 
 #[tokio::test]
-async fn rollout_makes_room_for_engines_that_its_routers_wait_for() -> Result<()> {
+async fn rollout_releases_capacity_for_engines_that_its_routers_wait_for() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        ctx.for_every_case(2, ["Ordinal", "Hash"], makes_room_beside_routers)
+        ctx.for_every_case(2, ["Ordinal", "Hash"], releases_capacity_beside_routers)
             .await
     })
     .await

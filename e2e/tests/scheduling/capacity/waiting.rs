@@ -17,7 +17,7 @@ use lws_e2e::{DsBuilder, GPU, Kind, LwsBuilder, Object, Shape, TestContext, on_s
 use serde_json::json;
 use tokio::time::sleep;
 
-/// The time for which groups are left waiting. A DisaggregatedSet makes room after a minute.
+/// The time for which groups are left waiting. A DisaggregatedSet releases capacity after a minute.
 const WAIT: Duration = Duration::from_secs(70);
 
 #[derive(Clone, Copy, Debug)]
@@ -39,13 +39,15 @@ async fn groups_that_wait_for_nodes_are_left_alone() -> Result<()> {
     let scenario = async |ctx: &TestContext, case| match case {
         Case::SeparatePools(identity) => roles_wait_for_their_own_pools(ctx, identity).await,
         Case::SlowPreemption(shape) => surge_groups_wait_for_preempted_pods(ctx, shape).await,
-        Case::PausedRollout(shape) => paused_rollout_keeps_partial_groups(ctx, shape).await,
+        Case::PausedRollout(shape) => {
+            paused_rollout_keeps_partially_scheduled_groups(ctx, shape).await
+        }
         Case::Crash(shape) => group_recovers_while_surge_groups_wait(ctx, shape).await,
     };
     on_shared_cluster(async |ctx| ctx.for_every_case(cases.len(), cases, scenario).await).await
 }
 
-/// Each role has a pool with room for its group and half of its surge group.
+/// Each role has a pool with capacity for its group and half of its surge group.
 async fn roles_wait_for_their_own_pools(ctx: &TestContext, identity: &str) -> Result<()> {
     let roles = ["prefill", "decode"];
     let set = |image| {
@@ -106,7 +108,10 @@ async fn surge_groups_wait_for_preempted_pods(ctx: &TestContext, shape: Shape) -
 }
 
 /// With `restartPolicy: None`, a leader keeps serving without its worker.
-async fn paused_rollout_keeps_partial_groups(ctx: &TestContext, shape: Shape) -> Result<()> {
+async fn paused_rollout_keeps_partially_scheduled_groups(
+    ctx: &TestContext,
+    shape: Shape,
+) -> Result<()> {
     let set = |image| shape.build(set(ctx, 2, image, 1).group(json!({"restartPolicy": "None"})));
     add_leader_node(ctx).await?;
     let node = ctx.add_gpu_nodes("a", 1, 2).await?.remove(0);

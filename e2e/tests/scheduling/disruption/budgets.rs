@@ -190,7 +190,7 @@ async fn preemption_prefers_other_victims_and_costs_only_the_preempted_groups() 
 
             // The budget allows this one, which has no other victim.
             place(ctx, "small", &urgent, 1).await?;
-            ctx.add_gpu_nodes("spare", 1, set.size).await?;
+            ctx.add_gpu_nodes("extra", 1, set.size).await?;
             set.wait_for_budget(ctx, 1).await?;
             let actual = set.wait_for_recovery(ctx, since).await?;
             // The scheduler can try the pod again before it sees its first victim terminate, and
@@ -209,7 +209,7 @@ async fn preemption_prefers_other_victims_and_costs_only_the_preempted_groups() 
 }
 
 #[tokio::test]
-async fn two_drains_at_once_move_each_group_once() -> Result<()> {
+async fn two_drains_at_once_replace_each_group_once() -> Result<()> {
     on_shared_cluster(async |ctx| {
         for_every_set(ctx, async |ctx, set| {
             let old = ctx.add_gpu_nodes("old", 2, set.gpus() / 2).await?;

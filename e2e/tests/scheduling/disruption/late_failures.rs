@@ -1,4 +1,4 @@
-//! A move, a scale-down or a rollout begins well, and a pod then fails or gets stuck.
+//! A surge eviction, a scale-down or a rollout begins well, and a pod then fails or gets stuck.
 //!
 //! Fixtures and terms are defined in [`lws_e2e`].
 
@@ -32,7 +32,7 @@ async fn wait_for_state(ctx: &TestContext, shape: Shape, expected: &str) -> Resu
 }
 
 #[tokio::test]
-async fn crash_loop_shows_while_an_ordinal_spare_serves() -> Result<()> {
+async fn crash_loop_shows_while_an_ordinal_surge_group_serves() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let shapes = [Shape::Ordinal, Shape::Disaggregated];
         ctx.for_every_case(2, shapes, async |ctx, shape| {

@@ -18,7 +18,7 @@ enum Drain {
 
 /// Each slice has 2 prefill groups and 1 decode group, which fill a rack of 3 nodes.
 #[tokio::test]
-async fn slice_moves_to_a_free_rack_while_the_other_serves() -> Result<()> {
+async fn drained_slice_restarts_in_a_free_rack_while_the_other_serves() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let cases = [
             (2, "Ordinal", None, Drain::Rack),

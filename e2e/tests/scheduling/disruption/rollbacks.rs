@@ -9,7 +9,7 @@ use lws_e2e::{Kind, LwsBuilder, NamespaceState, Object, Shape, TestContext, on_s
 use lws_testenv::MANUAL_STATUS;
 use serde_json::{Value, json};
 
-/// Returns the pod specs of a working and of a failing revision.
+/// Returns the pod specs of a good and of a failing revision.
 fn pod_specs(change: &str) -> [Value; 2] {
     let image = |image: &str| {
         let container = |name| json!([{"name": name, "image": image}]);
@@ -55,7 +55,7 @@ fn is_failing(pod: &Object) -> bool {
     pod.annotation(MANUAL_STATUS).is_some()
 }
 
-fn working_pods(state: &NamespaceState) -> BTreeSet<String> {
+fn serving_pods(state: &NamespaceState) -> BTreeSet<String> {
     let pods = state.serving_groups().into_iter().flatten();
     pods.map(|pod| pod.uid().to_owned()).collect()
 }
@@ -71,25 +71,22 @@ fn templates(state: &NamespaceState) -> Vec<Value> {
         .collect()
 }
 
-async fn wait_for_ever_available_revision(ctx: &TestContext) -> Result<()> {
-    ctx.wait_for("only the working revision runs", |state| {
+async fn wait_for_good_revision(ctx: &TestContext) -> Result<()> {
+    ctx.wait_for("only the good revision runs", |state| {
         let mut sets = state.all(Kind::Lws);
         state.all(Kind::Pod).count() == 3
-            && working_pods(state).len() == 3
+            && serving_pods(state).len() == 3
             && sets.all(|lws| lws.int_at("/spec/replicas") > 0 && state.is_available(lws.name()))
     })
     .await
 }
 
 async fn rolls_back(ctx: &TestContext, (shape, change): (Shape, &str)) -> Result<()> {
-    let [working, failing] =
+    let [good, failing] =
         pod_specs(change).map(|spec| LwsBuilder::new("llm", 3, 1).pod(json!({"spec": spec})));
-    let (working, failing) = (
-        shape.build(working),
-        shape.build(failing.manual_readiness()),
-    );
-    ctx.apply(working.clone()).await?;
-    wait_for_ever_available_revision(ctx).await?;
+    let (good, failing) = (shape.build(good), shape.build(failing.manual_readiness()));
+    ctx.apply(good.clone()).await?;
+    wait_for_good_revision(ctx).await?;
     let stored = templates(&ctx.state());
 
     // The first write after the creation changes which fields the controller owns.
@@ -100,7 +97,7 @@ async fn rolls_back(ctx: &TestContext, (shape, change): (Shape, &str)) -> Result
         })
         .await?;
         ctx.wait_for_steady_state().await?;
-        let untouched = working_pods(&ctx.state());
+        let untouched = serving_pods(&ctx.state());
         if uses_plugin {
             let set = match shape {
                 Shape::Ordinal | Shape::Hash => "llm",
@@ -109,9 +106,9 @@ async fn rolls_back(ctx: &TestContext, (shape, change): (Shape, &str)) -> Result
             let undo = ctx.plugin(&["rollout", "undo", set]).await?;
             ensure!(undo.success, "{undo:?}");
         } else {
-            ctx.apply(working.clone()).await?;
+            ctx.apply(good.clone()).await?;
         }
-        wait_for_ever_available_revision(ctx).await?;
+        wait_for_good_revision(ctx).await?;
         let state = ctx.state();
         let restored = templates(&state);
         ensure!(
@@ -121,7 +118,7 @@ async fn rolls_back(ctx: &TestContext, (shape, change): (Shape, &str)) -> Result
             json!(stored)
         );
         ensure!(
-            untouched.is_subset(&working_pods(&state)),
+            untouched.is_subset(&serving_pods(&state)),
             "a group was restarted"
         );
     }

@@ -160,14 +160,15 @@ async fn ignored_sidecar_costs_no_group_and_unready_groups_are_queued() -> Resul
 }
 
 #[tokio::test]
-async fn groups_stay_while_their_pool_is_cut_off_and_move_if_one_node_is_lost() -> Result<()> {
+async fn groups_stay_while_their_pool_is_cut_off_and_are_replaced_if_one_node_is_lost() -> Result<()>
+{
     const AFTER: u64 = 4;
     let scenario = async |ctx: &TestContext, shape: Shape| {
         // Nodes without GPUs are the majority of the cluster.
         ctx.add_gpu_nodes("cpu", 4, 0).await?;
         let pool = ctx.add_gpu_nodes("gpu", 3, 2).await?;
         let policy = json!({"nodeLost": {"afterSeconds": AFTER, "forceDeleteAfterSeconds": 1}});
-        // Each node has room for one pod.
+        // Each node fits one pod.
         let lws = gpu_groups(ctx, 1, policy).pod(ctx.gpu_pod(2));
         let old = start(ctx, shape, lws, 1).await?;
 

@@ -1,4 +1,4 @@
-//! Rollouts of a DisaggregatedSet that take turns by slice, are paused, miss their deadline or
+//! Rollouts of a DisaggregatedSet that update slice by slice, are paused, miss their deadline or
 //! remove pods that are slow to stop.
 //!
 //! Fixtures and terms are defined in [`lws_e2e`].
@@ -113,7 +113,7 @@ async fn bad_image_takes_one_of_three_slices_and_undo_restarts_no_other() -> Res
             &["rollout", "status", "llm", "--watch=false"],
         ] {
             let output = ctx.plugin(command).await?;
-            let wait = "slices 1, 2 wait for their turn";
+            let wait = "slices 1, 2 wait for other slices to update";
             assert!(output.mentions(wait), "{output:?}");
         }
 

@@ -23,7 +23,7 @@ const LONG_WAIT: u64 = 120;
 /// The seconds between two attempts of `kubectl drain`.
 const RETRY: u64 = 5;
 
-/// Builds a set whose groups would stop for good if a move counted as a restart.
+/// Builds a set whose groups would stop for good if a surge eviction counted as a restart.
 fn set(ctx: &TestContext, groups: u32, max_unavailable: u32, wait: u64) -> LwsBuilder {
     let policy = json!({"maxUnavailable": max_unavailable, "waitForReplacementSeconds": wait});
     LwsBuilder::new("llm", groups.into(), 2)
@@ -33,7 +33,7 @@ fn set(ctx: &TestContext, groups: u32, max_unavailable: u32, wait: u64) -> LwsBu
         .pod(json!({"metadata": {"annotations": {DELETE_AFTER: "1s"}}}))
 }
 
-/// Builds a set that loads for so long that a drain retries before the spare group is ready.
+/// Builds a set that loads for so long that a drain retries before the surge group is ready.
 fn slow_set(ctx: &TestContext, groups: u32, max_unavailable: u32) -> LwsBuilder {
     let load = format!("{}s", RETRY + 1);
     set(ctx, groups, max_unavailable, LONG_WAIT)
@@ -103,7 +103,7 @@ fn check_no_gap(ctx: &TestContext, since: usize) -> Result<()> {
 }
 
 /// Each pod has its own node. The nodes of one group are drained and replaced at a time, so the
-/// pool never has room for more than one spare group.
+/// pool never has free capacity for more than one surge group.
 #[tokio::test]
 async fn node_pool_upgrade_costs_no_serving_time() -> Result<()> {
     on_shared_cluster(async |ctx| {
@@ -122,7 +122,7 @@ async fn node_pool_upgrade_costs_no_serving_time() -> Result<()> {
                 batches.push(nodes.join(" "));
             }
 
-            ctx.add_gpu_nodes("spare", 2, 1).await?;
+            ctx.add_gpu_nodes("extra", 2, 1).await?;
             for (index, nodes) in batches.iter().enumerate() {
                 drain(ctx, nodes, LONG_WAIT).await?;
                 ctx.add_gpu_nodes(&format!("new{index}"), 2, 1).await?;
@@ -135,9 +135,10 @@ async fn node_pool_upgrade_costs_no_serving_time() -> Result<()> {
     .await
 }
 
-/// The budget would let both groups of a role go, and a role adds one spare group at a time.
+/// The budget would allow evicting both groups of a role, and a role adds one surge group at a
+/// time.
 #[tokio::test]
-async fn two_groups_that_are_evicted_at_once_do_not_share_a_spare() -> Result<()> {
+async fn two_groups_that_are_evicted_at_once_do_not_share_a_surge_group() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let cases = [(Ordinal, 2), (Hash, 2), (Disaggregated, 4)];
         ctx.for_every_case(3, cases, async |ctx, (shape, groups)| {
@@ -207,7 +208,7 @@ async fn cancelled_drain_says_what_it_waited_for_and_leaves_only_the_old_group()
                 ensure!(refusals.contains(&text), "{refusals}");
             }
             ctx.kubectl(&["uncordon", &old[0]]).await?;
-            ctx.wait_for("the spare groups serve", |state| {
+            ctx.wait_for("the surge groups serve", |state| {
                 state.serving_groups().len() == 2 * groups as usize
             })
             .await?;
@@ -224,9 +225,10 @@ async fn cancelled_drain_says_what_it_waited_for_and_leaves_only_the_old_group()
     .await
 }
 
-/// The spares take the only free nodes, and the new revision never becomes ready.
+/// The surge groups of the evictions take the only free nodes, and the new revision never becomes
+/// ready.
 #[tokio::test]
-async fn bad_rollout_begins_after_the_move() -> Result<()> {
+async fn bad_rollout_begins_after_the_surge_eviction() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.for_every_case(3, SINGLE_GROUPS, async |ctx, (shape, groups)| {
             let good = || slow_set(ctx, groups, 1).surge_one_at_a_time();
@@ -239,7 +241,7 @@ async fn bad_rollout_begins_after_the_move() -> Result<()> {
             let bad = shape.build(good().pod(pod(ctx, NEW, 1)).manual_readiness());
             ctx.patch(shape.kind(), "llm", json!({"spec": bad["spec"]}))
                 .await?;
-            ctx.wait_for("the rollout waits for the move", |state| {
+            ctx.wait_for("the rollout waits for the eviction", |state| {
                 let set = state.get(shape.kind(), "llm");
                 let reconciling = set.condition_entry("Reconciling");
                 reconciling.is_some_and(|it| it["reason"] == "WaitingForSurgeEviction")
@@ -262,9 +264,10 @@ async fn bad_rollout_begins_after_the_move() -> Result<()> {
     .await
 }
 
-/// A budget with `maxUnavailable` expects as many pods as the workload asks for, spares included.
+/// A budget with `maxUnavailable` expects as many pods as the workload asks for, including those of
+/// surge groups.
 #[tokio::test]
-async fn pending_spare_does_not_keep_the_users_own_budget_closed() -> Result<()> {
+async fn pending_surge_group_does_not_keep_the_users_own_budget_closed() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.for_every_shape(1, async |ctx, shape| {
             ctx.add_gpu_nodes("old", 4, 1).await?;
@@ -283,7 +286,7 @@ async fn pending_spare_does_not_keep_the_users_own_budget_closed() -> Result<()>
 }
 
 #[tokio::test]
-async fn spare_leaves_an_exact_quota_to_the_evicted_groups() -> Result<()> {
+async fn surge_group_leaves_an_exact_quota_to_the_evicted_groups() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.for_every_shape(1, async |ctx, shape| {
             let old = ctx.add_gpu_nodes("old", 1, 4).await?;
@@ -299,7 +302,7 @@ async fn spare_leaves_an_exact_quota_to_the_evicted_groups() -> Result<()> {
 }
 
 #[tokio::test]
-async fn spare_leaves_an_exact_quota_to_a_group_that_crashes_during_the_wait() -> Result<()> {
+async fn surge_group_leaves_an_exact_quota_to_a_group_that_crashes_during_the_wait() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.for_every_shape(1, async |ctx, shape| {
             ctx.add_gpu_nodes("old", 6, 1).await?;
@@ -321,9 +324,10 @@ async fn spare_leaves_an_exact_quota_to_a_group_that_crashes_during_the_wait() -
     .await
 }
 
-/// The spare takes the free nodes and never becomes ready, and no drained node returns.
+/// The surge group takes the free nodes and never becomes ready, and no drained node returns.
 #[tokio::test]
-async fn unready_ordinal_spare_gives_its_nodes_to_an_index_that_finds_none() -> Result<()> {
+async fn unready_ordinal_surge_group_releases_its_nodes_to_an_index_that_finds_none() -> Result<()>
+{
     on_shared_cluster(async |ctx| {
         let only_the_index_loads = |pod: &Object| match pod.label(label::GROUP_INDEX) {
             Some("0") => Start::Loads,
@@ -332,7 +336,7 @@ async fn unready_ordinal_spare_gives_its_nodes_to_an_index_that_finds_none() -> 
         run_kubelets(ctx, only_the_index_loads, async {
             let old = ctx.add_gpu_nodes("old", 2, 1).await?;
             start(ctx, Ordinal, set(ctx, 1, 1, SHORT_WAIT).manual_readiness()).await?;
-            ctx.add_gpu_nodes("spare", 2, 1).await?;
+            ctx.add_gpu_nodes("extra", 2, 1).await?;
             drain(ctx, &old[0], LONG_WAIT).await?;
             wait_for_surge_evictions_to_end(ctx, 1).await
         })
@@ -342,7 +346,8 @@ async fn unready_ordinal_spare_gives_its_nodes_to_an_index_that_finds_none() -> 
 }
 
 #[tokio::test]
-async fn ordinal_spare_of_a_cancelled_drain_serves_until_a_hung_group_is_back() -> Result<()> {
+async fn ordinal_surge_group_of_a_cancelled_drain_serves_until_a_hung_group_is_back() -> Result<()>
+{
     on_shared_cluster(async |ctx| {
         ctx.add_gpu_nodes("old", 6, 1).await?;
         start(ctx, Ordinal, set(ctx, 2, 1, SHORT_WAIT)).await?;
@@ -350,7 +355,7 @@ async fn ordinal_spare_of_a_cancelled_drain_serves_until_a_hung_group_is_back() 
         ctx.make_unready("llm-1-1").await?;
         refused_drain(ctx, &node, RETRY - 1).await?;
         ctx.kubectl(&["uncordon", &node]).await?;
-        ctx.wait_for("the spare serves", |state| {
+        ctx.wait_for("the surge group serves", |state| {
             state.serving_groups().len() == 2
         })
         .await?;

@@ -1,8 +1,9 @@
-//! Tests that serving groups come first, also when a fault meets a move or an unfinished rollout.
+//! Tests that serving groups come first, also when a fault occurs during a surge eviction or an
+//! unfinished rollout.
 //!
-//! The sets have the annotation for clusters with room, with shorter times. Each node fits one pod,
-//! and a group has two. A model serves while some revision has a ready group of every role.
-//! Fixtures and terms are defined in [`lws_e2e`].
+//! The sets have the annotation for clusters with free capacity, with shorter times. Each node fits
+//! one pod, and a group has two. A model serves while some revision has a ready group of every
+//! role. Fixtures and terms are defined in [`lws_e2e`].
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -24,7 +25,8 @@ use tokio::time::sleep;
 /// The seconds that a pod loads, and that a drain waits for a replacement.
 const LOAD: u64 = 4;
 const WAIT: u64 = 30;
-/// Covers a load, and the delays that notice a fault: a wait or a minute, and a yield.
+/// Covers a load, the delay until lws notices a fault (the wait for a replacement, or a minute),
+/// and a reclaim.
 const RECOVERY: Duration = Duration::from_secs(120);
 
 /// The names of the roles and their groups. A single role stands for a LeaderWorkerSet.
@@ -258,9 +260,9 @@ impl Model<'_> {
     }
 }
 
-/// The spare takes the only free nodes. A load that exceeds the wait costs one outage.
+/// The surge group takes the only free nodes. A load that exceeds the wait costs one outage.
 #[tokio::test]
-async fn spare_serves_for_as_long_as_the_drained_node_is_away() -> Result<()> {
+async fn surge_group_serves_for_as_long_as_the_drained_node_is_away() -> Result<()> {
     play(
         BOTH,
         &[(LOAD, WAIT), (15, 10)],
@@ -284,7 +286,7 @@ async fn spare_serves_for_as_long_as_the_drained_node_is_away() -> Result<()> {
 }
 
 #[tokio::test]
-async fn new_revision_without_room_for_one_role_gives_up_its_ready_groups() -> Result<()> {
+async fn new_revision_that_lacks_capacity_for_one_role_releases_its_ready_groups() -> Result<()> {
     let faults = [Fault::Drain, Fault::LostNode];
     play(&[TWO_ROLES], &faults, async |model, fault| {
         model.start(1).await?;
@@ -328,7 +330,7 @@ async fn old_role_that_restarts_once_is_not_retired_for_a_revision_that_hangs() 
         });
         let leader = model.start(0).await?;
         model.roll_out(Start::Hangs, is_unschedulable).await?;
-        // A rollout may make room after a minute.
+        // A rollout may release capacity after a minute.
         sleep(Duration::from_secs(65)).await;
         model.inject(Fault::Crash, &leader).await?;
         model.ensure_recovery(&leader).await
@@ -363,7 +365,7 @@ async fn drain_beside_a_mistyped_tag_costs_no_serving_time() -> Result<()> {
     .await
 }
 
-/// The pool has room for one more group of each role at the largest size.
+/// The pool has free capacity for one more group of each role at the largest size.
 #[tokio::test]
 async fn old_revision_scales_beside_a_mistyped_tag() -> Result<()> {
     let sets: [Roles; 2] = [&[("", 4)], &[("decode", 4), ("prefill", 1)]];
@@ -384,7 +386,8 @@ async fn old_revision_scales_beside_a_mistyped_tag() -> Result<()> {
     .await
 }
 
-/// A LeaderWorkerSet takes its fix by itself. Roles keep their limits until the user raises them.
+/// A LeaderWorkerSet rolls out the corrected template by itself. The roles of a DisaggregatedSet
+/// keep their limits until the user raises them.
 #[tokio::test]
 async fn fix_of_a_failing_revision_serves_on_a_full_pool() -> Result<()> {
     let starts = [Start::LacksImage, Start::Crashes];
@@ -478,7 +481,8 @@ async fn crashed_group_returns_beside_a_bad_rollout_after_old_failures() -> Resu
     .await
 }
 
-/// The image `NEW` runs first, and is gone when the user returns to it. The variant is the room.
+/// The image `NEW` runs first, and is gone when the user returns to it. The variant is the free
+/// capacity, in groups per role.
 #[tokio::test]
 async fn drained_group_returns_after_a_revert_to_a_deleted_tag() -> Result<()> {
     play(BOTH, &[0, 1], async |mut model, capacity| {
@@ -588,7 +592,7 @@ async fn new_group_finishes_after_failed_starts_although_the_old_group_crashes()
 
 /// The registry is away for longer than any minute of tolerance.
 #[tokio::test]
-async fn failing_old_role_does_not_give_way_to_an_earlier_bad_rollout() -> Result<()> {
+async fn failing_old_role_is_not_reclaimed_for_an_earlier_bad_rollout() -> Result<()> {
     play(BOTH, &[()], async |model, ()| {
         let leader = model.start(0).await?;
         model.roll_out(Start::LacksImage, is_unschedulable).await?;
@@ -601,9 +605,9 @@ async fn failing_old_role_does_not_give_way_to_an_earlier_bad_rollout() -> Resul
     .await
 }
 
-/// The wait outlasts the test, so its end cannot free the room.
+/// The wait for a replacement outlasts the test, so its end cannot be what frees the capacity.
 #[tokio::test]
-async fn spare_that_cannot_pull_its_image_does_not_delay_the_fix() -> Result<()> {
+async fn surge_group_that_cannot_pull_its_image_does_not_delay_the_fix() -> Result<()> {
     play(BOTH, &[()], async |mut model, ()| {
         model.overrides["disruptionPolicy"]["waitForReplacementSeconds"] = json!(720);
         let leader = model.start(model.roles.len()).await?;
@@ -611,7 +615,9 @@ async fn spare_that_cannot_pull_its_image_does_not_delay_the_fix() -> Result<()>
         let drain = format!("drain {} --timeout=9s", leader.str_at("/spec/nodeName"));
         let outcome = model.ctx.kubectl_line(&drain).await;
         ensure!(outcome.is_err(), "the drain did not wait");
-        model.wait_for_pod("the spare fails", has_failed).await?;
+        model
+            .wait_for_pod("the surge group fails", has_failed)
+            .await?;
         model.apply(NEW).await?;
         model
             .wait_for("the fix serves", |it| model.serves(it, NEW))

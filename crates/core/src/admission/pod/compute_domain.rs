@@ -8,10 +8,12 @@ use crate::model::state::compute_domain;
 use crate::model::{ComputeDomain, DomainSupport};
 use crate::resources::compute_domain::add_claim;
 
-/// Claims the channel of the group's own domain, and labels the pod with the domain that it refers
-/// to. The claim of a slice's domain is in the template already.
+/// Adds the resource claim for the group's ComputeDomain, and labels the pod with the name of its
+/// ComputeDomain. If a whole slice shares the ComputeDomain, the pod template already has the
+/// claim.
 pub(super) fn join(pod: &mut SubmittedPod<'_>, support: DomainSupport, random: u128) {
-    // Without the feature gate nothing would create the domain, and the pod would never start.
+    // Name no ComputeDomain if the feature gate is off. Nothing would create it, so the pod would
+    // never start.
     if pod.role == MemberRole::Leader && support != DomainSupport::Disabled {
         name_domain(pod, random);
     }
@@ -26,8 +28,9 @@ pub(super) fn join(pod: &mut SubmittedPod<'_>, support: DomainSupport, random: u
     }
 }
 
-/// Names the domain of a leader whose template asks for one, even if only its workers have GPUs. A
-/// leader that is restored from a backup keeps the domain of its workers.
+/// Generates a ComputeDomain name for a leader whose template requests one, even if only the
+/// workers have GPUs. A leader that is restored from a backup keeps its name, which its workers
+/// share.
 fn name_domain(leader: &mut SubmittedPod<'_>, random: u128) {
     let Some(prefix) = compute_domain::prefix(&leader.json) else {
         return;

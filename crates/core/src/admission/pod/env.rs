@@ -106,8 +106,9 @@ fn group_variables(pod: &SubmittedPod<'_>) -> Result<Vec<Variable>, Denial> {
     Ok(variables)
 }
 
-/// Returns the leader's DNS name. The controller annotates workers with it. Without the annotation
-/// it is derived, which is impossible for workers with `groupIdentity: Hash`.
+/// Returns the leader's DNS name, from the `leader-address` annotation that the controller sets on
+/// workers. Without the annotation, derives the name from the pod, and fails for a worker with
+/// `groupIdentity: Hash`.
 fn leader_address(pod: &SubmittedPod<'_>) -> Result<String, Denial> {
     if let Some(address) = state::leader_address(pod)
         && !address.is_empty()

@@ -12,7 +12,7 @@ use crate::gang_scheduling::{
 use crate::model::identity::{is_safe_string, safe_string};
 use crate::model::{Capabilities, Level, SchedulerProvider, state};
 
-/// References the pod's PodGroup as the configured provider expects.
+/// Makes the pod reference its PodGroup, in the way that the configured gang scheduler expects.
 pub(super) fn join(
     pod: &mut SubmittedPod<'_>,
     capabilities: &Capabilities,
@@ -66,8 +66,8 @@ fn join_native(pod: &mut SubmittedPod<'_>, level: Level, random: u128) {
 /// Adds a random suffix to the `workload-name` annotation, so that the leader gets a new PodGroup.
 ///
 /// With `groupIdentity: Ordinal`, a recreated group would otherwise reuse the previous PodGroup,
-/// toward which the terminating pods still count. The leader keeps its scheduling gate until the
-/// new PodGroup exists.
+/// where the terminating pods still count as members. The leader keeps its scheduling gate until
+/// the new PodGroup exists.
 fn add_random_suffix(pod: &mut SubmittedPod<'_>, random: u128) {
     let name = workload(pod);
     let (base, random_part) = split_random_suffix(name);

@@ -115,7 +115,8 @@ impl<'a> SubmittedPod<'a> {
         }
     }
 
-    /// Checks that `bytes` more, for the named `content`, stay within [`MAX_ADDED_BYTES`].
+    /// Denies the pod if adding `bytes` more would exceed [`MAX_ADDED_BYTES`]. `content` names the
+    /// addition in the error.
     pub(super) fn check_size(&self, bytes: usize, content: &'static str) -> Result<(), Denial> {
         if self.added_bytes.saturating_add(bytes) > MAX_ADDED_BYTES {
             return Err(Denial::TooLarge {

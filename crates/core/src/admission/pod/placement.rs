@@ -14,7 +14,7 @@ use crate::resources::affinity::{required_affinity, slice_topology};
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
 const AFFINITIES: [&str; 2] = ["podAffinity", "podAntiAffinity"];
 
-/// The unit that gets a topology domain to itself.
+/// The pods that get a topology domain to themselves: a group or a subgroup.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum PlacementUnit {
     Group,
@@ -24,19 +24,23 @@ pub(super) enum PlacementUnit {
 /// The means by which a pod shares a topology domain with the rest of its group or subgroup.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Colocation {
-    /// The pod gets an affinity term for the others.
+    /// The pod gets a required affinity term for the other pods of its group or subgroup.
     Affinity,
-    /// The pod is a leader that is bound before its workers exist, and they follow it.
+    /// The pod is a leader that is scheduled first. Its workers are then created with a node
+    /// selector for its topology domain.
     ///
-    /// It gets no affinity term for them, which would void those that it has. The scheduler looks
-    /// for a pod that matches *all* required terms, and no pod matches the key of a new group. The
-    /// leader would be placed anywhere if it matched its other terms itself, and otherwise nowhere.
+    /// The leader gets no affinity term for its group, because that would disable its existing
+    /// terms. The scheduler looks for a pod that matches *all* required terms, and no pod has the
+    /// key of a new group yet. The leader would be placed anywhere if it matched its own terms, and
+    /// otherwise nowhere.
     Followed,
 }
 
 impl Colocation {
-    /// Decides for a leader that has no terms for exclusive placement yet. See
-    /// [`leader_topology`](crate::resources::affinity::leader_topology) for when workers follow.
+    /// Returns `Followed` if the workers follow the leader to its topology domain and the leader
+    /// already has required pod affinity. Call it before adding the terms for exclusive placement.
+    /// [`leader_topology`](crate::resources::affinity::leader_topology) defines when workers
+    /// follow.
     pub(super) fn of_leader(leader: &SubmittedPod<'_>) -> Self {
         let is_followed = state::exclusive_topology(leader).is_some()
             || (slice_topology(&leader.json).is_some()
@@ -88,22 +92,25 @@ pub(super) fn add_exclusive_terms(
             ..Default::default()
         })
     });
-    // A pod that is restored from a backup was admitted before.
+    // Do not add the terms twice. A pod that is restored from a backup has them from its first
+    // admission.
     let anti_affinity = format!("/spec/affinity/podAntiAffinity/{REQUIRED}");
     if list_at(&pod.json, &anti_affinity).contains(&apart) {
         return;
     }
     match colocation {
         Colocation::Affinity => pod.push(&["spec", "affinity", "podAffinity", REQUIRED], together),
-        // The key is copied into every node selector term, so its length must be bounded. The API
-        // server rejects any other key in the anti-affinity term.
+        // Require the node label only if the key is valid. The key is copied into every node
+        // selector term, so its length must be bounded. With an invalid key, the API server rejects
+        // the pod anyway.
         Colocation::Followed if is_qualified_name(&topology) => require_node_label(pod, &topology),
         Colocation::Followed => {}
     }
     pod.push(&["spec", "affinity", "podAntiAffinity", REQUIRED], apart);
 }
 
-/// Keeps the pod off the nodes that belong to no domain, as a pod affinity term would.
+/// Requires the pod's node to have the label `key`, as a pod affinity term with that topology key
+/// would.
 fn require_node_label(pod: &mut SubmittedPod<'_>, key: &str) {
     let exists = json!({"key": key, "operator": "Exists"});
     let path = [
@@ -117,7 +124,8 @@ fn require_node_label(pod: &mut SubmittedPod<'_>, key: &str) {
     if terms.is_empty() {
         return pod.push(&path, json!({"matchExpressions": [exists]}));
     }
-    // The terms are alternatives. An empty one matches no node, and must not start to match.
+    // Add the requirement to every term, because the terms are alternatives. Skip an empty term,
+    // which matches no node and must stay that way.
     for term in &mut terms {
         let mut expressions = list_at(term, "/matchExpressions").to_vec();
         let is_empty = expressions.is_empty() && list_at(term, "/matchFields").is_empty();

@@ -24,8 +24,8 @@ struct TpuContainer<'a> {
 /// A TPU *slice*: Google's term for interconnected TPU hosts, unrelated to the slices of a
 /// DisaggregatedSet.
 ///
-/// It has the hosts `first..=last`. Host 0, the leader, is named `base`, and `domain` is the
-/// subdomain of the pods.
+/// The slice consists of the hosts `first..=last`. `base` is the name of host 0, the leader, and
+/// `domain` is the subdomain of the pods.
 struct TpuSlice<'d> {
     base: &'d str,
     domain: &'d str,
@@ -98,7 +98,7 @@ fn variable<'a>(env: &'a [Value], name: &str) -> Option<&'a Value> {
     env.iter().find(|entry| str_at(entry, "/name") == name)
 }
 
-/// Builds the variables for a slice that spans the group. Each TPU container is a TPU worker.
+/// Builds the variables for a TPU slice that spans the group. Each TPU container is a TPU worker.
 fn group_variables(
     pod: &SubmittedPod<'_>,
     size: i64,
@@ -132,8 +132,8 @@ fn group_variables(
     Ok(additions.collect())
 }
 
-/// Builds the variables for a slice that spans a subgroup, without a leader that is no TPU host.
-/// Only one container per pod takes part.
+/// Builds the variables for a TPU slice that spans a subgroup. A leader without TPUs is left out.
+/// Only one container per pod is a TPU worker.
 fn subgroup_variables(
     pod: &SubmittedPod<'_>,
     group_size: i64,
@@ -158,7 +158,7 @@ fn subgroup_variables(
     Ok(container.addition(hosts, id, slice.base, addresses))
 }
 
-/// Derives the hostnames of a slice from the pod's name.
+/// Returns the TPU slice of the hosts `first..=last`, with hostnames derived from the pod's name.
 fn slice<'d>(pod: &'d SubmittedPod<'_>, first: i64, last: i64) -> Result<TpuSlice<'d>, Denial> {
     let base = match pod.role {
         MemberRole::Leader if pod.is_hash() => pod.hostname(),

@@ -1,8 +1,8 @@
 //! Admits the annotations that request [ComputeDomains](ComputeDomain).
 //!
-//! Earlier versions accepted any value, so every rule is ratcheted: a stored set stays editable.
-//! A role has its annotations and templates in the same places as a LeaderWorkerSet, so both are
-//! checked as JSON by the same functions.
+//! A stored set may have any value, so every rule is ratcheted: an update is denied only for errors
+//! that it adds. A role has its annotations and templates in the same places as a LeaderWorkerSet,
+//! so the same functions check both as JSON.
 
 use std::collections::BTreeSet;
 
@@ -24,11 +24,13 @@ use crate::resources::compute_domain::{
 
 const PER_GROUP: &str = annotation::AUTO_COMPUTE_DOMAIN;
 const PER_SLICE: &str = ds_annotation::AUTO_COMPUTE_DOMAIN;
-/// The GPUs of a node of an NVL72 rack. Admission does not see the actual nodes.
+/// The number of GPUs per node in an NVL72 rack. It is assumed, because admission does not see the
+/// nodes.
 const GPUS_PER_NODE: u64 = 4;
 
-/// Returns the operation that [marks](is_requested) a DisaggregatedSet if this update opts in.
-pub fn mark_request(new: &Value, old: &Value) -> Option<PatchOperation> {
+/// Returns the operation that adds the `compute-domain-requested` annotation, if this update
+/// enables `auto-compute-domain` on a DisaggregatedSet.
+pub fn add_requested_annotation(new: &Value, old: &Value) -> Option<PatchOperation> {
     if !is_per_slice(new) || is_per_slice(old) || is_requested(new) {
         return None;
     }
@@ -39,8 +41,9 @@ pub fn mark_request(new: &Value, old: &Value) -> Option<PatchOperation> {
     }))
 }
 
-/// Validates a LeaderWorkerSet. A child is validated as a role of its DisaggregatedSet, which must
-/// be able to create it from any role that is stored.
+/// Validates the ComputeDomain annotations of a LeaderWorkerSet. Skips a child of a
+/// DisaggregatedSet: it was validated as a role, and the controller must be able to create it from
+/// any stored role.
 pub(super) fn check_lws(
     new: &Value,
     old: Option<&Value>,
@@ -67,7 +70,8 @@ pub(super) fn check_lws(
     }
 }
 
-/// Validates a DisaggregatedSet and its first `max_roles` roles.
+/// Validates the ComputeDomain annotations of a DisaggregatedSet and of its first `max_roles`
+/// roles.
 pub(super) fn check_ds(
     new: &Value,
     old: Option<&Value>,
@@ -111,12 +115,14 @@ fn check_role(at: &str, ds: &Value, role: &Value, support: DomainSupport, errors
         );
         errors.forbidden(path(at, PER_GROUP), detail);
     }
-    // The controller takes the claim in a child for its own, so it is reserved in every role.
+    // Reserve the claim name even in a role without a ComputeDomain. The controller would mistake a
+    // claim of that name in a child LeaderWorkerSet for its own.
     let has_domain = shares_slice_domain || is_per_group(role);
     check_templates(at, role, has_domain, true, errors);
 }
 
-/// Checks an annotation that turns the feature on. `at` is the start of the object's field paths.
+/// Validates the `auto-compute-domain` annotation `key`, and denies `enabled` if the installation
+/// cannot create ComputeDomains. `at` is the prefix of the object's field paths.
 fn check_switch(
     at: &str,
     object: &Value,
@@ -233,7 +239,7 @@ fn check_template_annotations(
     }
 }
 
-/// Warns of a stored request that nothing acts on.
+/// Warns that the stored annotation `key` has no effect if the feature gate is off.
 fn warn_if_disabled(key: &str, support: DomainSupport, errors: &mut ErrorList) {
     if support == DomainSupport::Disabled {
         errors.warn(format!(

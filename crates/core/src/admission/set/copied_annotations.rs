@@ -1,7 +1,8 @@
-//! Keeps the annotations that belong on a set out of its revisions.
+//! Removes the annotations that belong on a set from its pod templates.
 //!
 //! Platforms such as KServe copy a service's annotations to the set and to its pod templates.
-//! Without this module, pausing a rollout there would change the templates and start one.
+//! Without this module, adding the `paused` annotation there would change the templates and start a
+//! rollout.
 
 use lws_api::names::{annotation, ds_annotation};
 use serde_json::{Value, json};
@@ -11,7 +12,7 @@ use crate::admission::workload::template_edit::LWS_TEMPLATES;
 use crate::model::json::{list_at_mut, raw};
 use crate::model::state::Annotated as _;
 
-/// The annotations that have an effect only on a set, and so none in a pod template.
+/// The annotations that have an effect on a set, but none in a pod template.
 const NOT_FOR_TEMPLATES: [&str; 7] = [
     annotation::OVERRIDES,
     annotation::PAUSED,
@@ -21,19 +22,19 @@ const NOT_FOR_TEMPLATES: [&str; 7] = [
     annotation::AUTO_COMPUTE_DOMAIN,
     ds_annotation::AUTO_COMPUTE_DOMAIN,
 ];
-/// The annotations that have no effect in the metadata of a role either. Validation denies those
-/// that are no copies.
+/// The annotations that have no effect in the metadata of a role. They are removed if the set has
+/// them too. Otherwise, validation denies them.
 const NOT_FOR_ROLES: [&str; 3] = [
     annotation::OVERRIDES,
     annotation::PAUSED,
     ds_annotation::PAUSED,
 ];
 
-/// Removes the copies from the pod templates and roles of either kind of set. Returns a warning
-/// for each annotation that was only in a pod template.
+/// Removes set-level annotations from the pod templates and roles of either kind of set. Returns a
+/// warning for each annotation that was only in a pod template.
 ///
-/// A copy that is already stored, for example by upstream, keeps its stored value. Removing it
-/// would start a rollout too.
+/// An annotation that is already stored, for example by upstream, keeps its stored value, because
+/// removing it would start a rollout.
 pub(super) fn remove(set: &mut Value, old: Option<&Value>) -> Vec<String> {
     let old = old.unwrap_or(&Value::Null);
     let on_set: Vec<&str> = NOT_FOR_TEMPLATES
@@ -41,7 +42,8 @@ pub(super) fn remove(set: &mut Value, old: Option<&Value>) -> Vec<String> {
         .filter(|key| set.get_annotation(key).is_some())
         .collect();
     let mut keys = NOT_FOR_TEMPLATES.to_vec();
-    // This key is not ours, so it is removed only from the templates of a set that has it too.
+    // `change-cause` belongs to Kubernetes, so remove it from the templates only if the set has it
+    // too.
     if [&*set, old].map(|it| it.get_annotation(annotation::CHANGE_CAUSE)) != [None; 2] {
         keys.push(annotation::CHANGE_CAUSE);
     }
@@ -62,7 +64,8 @@ pub(super) fn remove(set: &mut Value, old: Option<&Value>) -> Vec<String> {
         .collect()
 }
 
-/// Handles the templates of a LeaderWorkerSet or role. Returns the removed keys that `owner` lacks.
+/// Resets the annotations `keys` in the pod templates of a LeaderWorkerSet or role to their
+/// `stored` state. Returns the keys that were in a template but not on `owner`.
 fn remove_from_templates<'a>(owner: &mut Value, stored: &Value, keys: &[&'a str]) -> Vec<&'a str> {
     let mut misplaced = Vec::new();
     for &key in keys {
@@ -81,7 +84,8 @@ fn remove_from_templates<'a>(owner: &mut Value, stored: &Value, keys: &[&'a str]
     misplaced
 }
 
-/// Gives `object` the annotation `key` exactly as `stored` has or lacks it.
+/// Sets the annotation `key` of `object` to its value in `stored`, or removes it if `stored` has
+/// none.
 pub(super) fn keep_stored(object: &mut Value, stored: &Value, key: &str) {
     let value = stored.get_annotation(key);
     if object.get_annotation(key) == value {

@@ -32,7 +32,8 @@ pub fn fields(spec: &Value, disabled: DisabledFeatures) -> Vec<(String, &'static
     fields
 }
 
-/// Denies new [`fields`]. A stored one gets a warning, so that its set stays editable.
+/// Denies a field that needs a disabled feature gate. If the field is already stored, only warns,
+/// so that the set stays editable.
 pub(super) fn check(
     new: &Value,
     old: Option<&Value>,
@@ -40,7 +41,8 @@ pub(super) fn check(
     errors: &mut ErrorList,
 ) {
     let metadata: SubmittedMetadata = decode_stored(new, "metadata").unwrap_or_default();
-    // A role is checked with its DisaggregatedSet, whose rollouts need new children.
+    // Skip a child of a DisaggregatedSet. Its role was already checked, and a rollout must be able
+    // to create new children.
     if metadata
         .controllers()
         .any(|owner| owner.kind == Kind::DisaggregatedSet.name())

@@ -30,8 +30,8 @@ use crate::model::{Capabilities, ErrorList};
 
 /// Validates a DisaggregatedSet on create (`old` is `None`) or update.
 ///
-/// A terminating object is always allowed, and an unchanged spec is not validated, even if they are
-/// undecodable.
+/// A terminating object is always allowed, and an unchanged spec is not validated, even if it
+/// cannot be decoded.
 pub fn validate(new: &Value, old: Option<&Value>, capabilities: &Capabilities) -> ErrorList {
     let mut errors = ErrorList::default();
     if is_terminating(new) {
@@ -111,8 +111,9 @@ pub fn validate(new: &Value, old: Option<&Value>, capabilities: &Capabilities) -
     errors
 }
 
-/// Enforces the list limits of the CRD schema again, to bound the work for a request that was not
-/// validated against that schema. `validator` would copy the whole list into its error.
+/// Enforces the list limits of the CRD schema again, to bound the work for a request that bypassed
+/// that schema. The `validator` crate is not used, because it would copy the whole list into its
+/// error.
 fn check_list_lengths(spec: &DisaggregatedSetSpec, errors: &mut ErrorList) {
     errors.limit_items("spec.roles", spec.roles.len(), MAX_ROLES);
     for (index, role) in spec.roles.iter().enumerate() {

@@ -1,9 +1,9 @@
-//! Keeps the objects of a spec that server-side apply has emptied.
+//! Restores the objects in a spec that server-side apply has emptied.
 //!
-//! When an apply removes the last field of an object, as in the change from
-//! `disruptionPolicy: {maxUnavailable: 2}` to `disruptionPolicy: {}`, the API server leaves `null`
-//! in its place, which the schema then rejects. It prunes the nulls of every other kind of request
-//! before admission, so those still remove a field.
+//! An apply can remove the last field of an object, as in the change from
+//! `disruptionPolicy: {maxUnavailable: 2}` to `disruptionPolicy: {}`. The API server then leaves
+//! `null` in place of the object, which the schema rejects. In all other requests, the API server
+//! prunes nulls before admission, so a `null` there still removes the field.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -12,24 +12,24 @@ use json_patch::jsonptr::Pointer;
 use json_patch::{PatchOperation, ReplaceOperation};
 use serde_json::{Value, json};
 
-/// Bounds the response for a spec with many emptied objects.
+/// The maximum number of warnings, which bounds the size of the response.
 const MAX_WARNINGS: usize = 10;
 
 /// The response to an update that has emptied objects.
 #[derive(Debug)]
 pub struct KeptObjects {
-    /// Replaces the whole spec.
+    /// The patch operation, which replaces the whole spec.
     pub operation: PatchOperation,
-    /// One warning for each object that is kept. A manifest that sets the object to `null` causes
-    /// the same request as one with `{}`, but may have been meant to remove it.
+    /// One warning for each restored object. A manifest with `null` causes the same request as one
+    /// with `{}`, and its author may have meant to remove the object.
     pub warnings: Vec<String>,
 }
 
-/// Replaces each `null` in the spec of either kind of set with `{}`, if the `old` spec has an
-/// object with fields in its place. Returns `None` if there is none.
+/// Replaces each `null` in the spec of either kind of set with `{}`, if the `old` spec has a
+/// non-empty object at that path. Returns `None` if nothing is replaced.
 ///
-/// Any other `null` comes from the manifest. It is left to the schema, so it never enables a
-/// policy.
+/// Any other `null` comes from the manifest. It is left for the schema to reject, so that it never
+/// enables a policy.
 pub fn keep_objects(new: &Value, old: &Value) -> Option<KeptObjects> {
     let mut spec = new.get("spec")?.clone();
     let mut warnings = Vec::new();
@@ -65,7 +65,8 @@ fn replace_nulls(new: &mut Value, old: &Value, path: &dyn Display, warnings: &mu
                 }
             }
         }
-        // Server-side apply merges roles, containers and volumes by name, and can reorder them.
+        // Match list items by name, because server-side apply merges roles, containers and volumes
+        // by name and can reorder them.
         (Value::Array(items), Value::Array(old_items)) => {
             let old_items: BTreeMap<&str, &Value> = old_items
                 .iter()

@@ -57,8 +57,8 @@ fn defaulted(object: &Value) -> Value {
 
 /// Validates a defaulted LeaderWorkerSet on create (`old` is `None`) or update.
 ///
-/// A stored object may be invalid or undecodable. So that it can still be labeled and deleted, an
-/// unchanged spec is not validated, and neither is a terminating object.
+/// A terminating object and an unchanged spec are not validated, so that an invalid or undecodable
+/// stored object can still be labeled and deleted.
 pub fn validate(new: &Value, old: Option<&Value>, capabilities: &Capabilities) -> ErrorList {
     let mut errors = ErrorList::default();
     if is_terminating(new) {
@@ -147,8 +147,8 @@ fn check_spec(
     metadata::warn_of_long_name(new, errors);
 }
 
-/// Denies templates whose [estimated memory](lws_api::json_size::JsonSize) is too large for a
-/// reconcile, which holds about 15 copies of them. Stored ones stay valid unless they grow.
+/// Denies templates whose [estimated memory](lws_api::json_size::JsonSize) exceeds 6 MiB, because a
+/// reconcile holds about 15 copies of them. Stored templates stay valid unless they grow.
 pub(super) fn check_template_size(
     path: &str,
     bytes: usize,
@@ -177,14 +177,15 @@ fn check_pods(lws: &LwsView<'_>, errors: &mut ErrorList) {
 /// The state of a DisaggregatedSet role that selects which rules apply to it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RoleContext<'a> {
-    /// The update changes only `spec.replicas`, so the existing LeaderWorkerSets are kept.
+    /// Whether the update changes only `spec.replicas`, so that the existing LeaderWorkerSets are
+    /// kept.
     pub is_only_scaled: bool,
-    /// The replicas come from `spec.replicas`, not from a DisaggregatedSetRoleScaler or from
-    /// sub-roles.
+    /// Whether the replicas come from `spec.replicas`, rather than from a
+    /// DisaggregatedSetRoleScaler or from sub-roles.
     pub is_static: bool,
-    /// The number of copies of the role.
+    /// The number of slices, each of which has a copy of the role.
     pub slices: i32,
-    /// The role had `spec.scheduling` before this request.
+    /// Whether the role had `spec.scheduling` before this request.
     pub had_scheduling: bool,
     pub capabilities: &'a Capabilities,
 }
@@ -206,8 +207,9 @@ pub(super) fn validate_role(lws: &LwsView<'_>, context: RoleContext<'_>) -> Erro
     restarts::check(lws.template(), &mut errors);
     kueue::check_identity(lws, &mut errors);
     identity::check(lws, &mut errors);
-    // Any change other than scaling creates a LeaderWorkerSet, which must pass every rule. A role
-    // that is only scaled is compared with itself, which keeps just the warnings.
+    // Any change other than scaling creates a LeaderWorkerSet, which must pass every rule. For a
+    // role that is only scaled, pass the role as its own old version, so that `ratchet` reports
+    // only warnings.
     let old = if context.is_only_scaled {
         Some(lws)
     } else {

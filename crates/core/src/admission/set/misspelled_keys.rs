@@ -1,4 +1,4 @@
-//! Warns of keys that resemble one that the controllers use, because they have no effect.
+//! Warns of label and annotation keys that look like a misspelled lws key, and so have no effect.
 //!
 //! The mistake is easy to make: the API group of a LeaderWorkerSet ends in `x-k8s.io` and its keys
 //! in `sigs.k8s.io`, while the keys of a DisaggregatedSet do end in `x-k8s.io`.
@@ -13,17 +13,17 @@ use crate::model::ErrorList;
 use crate::model::json::raw;
 
 const LWS_DOMAIN: &str = "leaderworkerset.sigs.k8s.io";
-/// The names that stand for a kind at the start of a domain, with the number of typos that are
-/// tolerated in each, and the domain of the kind's keys.
+/// The key domains of lws. Each entry has a first DNS label that users may write, the number of
+/// typos to detect in that label, and the correct domain.
 const KINDS: [(&str, usize, &str); 3] = [
     ("leaderworkerset", 3, LWS_DOMAIN),
     ("lws", 0, LWS_DOMAIN),
     ("disaggregatedset", 3, DS_GROUP),
 ];
-/// The number of typos that are tolerated in a whole domain.
+/// The maximum edit distance at which a whole domain counts as misspelled.
 const MAX_TYPOS: usize = 2;
-/// The keys that users set or refer to. One typo is tolerated in the name of each, because two
-/// would match other keys of the controllers.
+/// The keys that users set or refer to. Only names with one typo are detected, because two typos
+/// would match other valid keys.
 const KEYS: [&str; 23] = [
     GROUP_READY,
     label::NAME,
@@ -49,11 +49,11 @@ const KEYS: [&str; 23] = [
     ds_annotation::PAUSED,
     ds_annotation::AUTO_COMPUTE_DOMAIN,
 ];
-/// Bounds the memory for an object with many such keys.
+/// The maximum number of warnings, which bounds the memory for an object with many misspelled keys.
 const MAX_WARNINGS: usize = 10;
 
-/// Checks either kind of set. An update that leaves the spec unchanged, such as that of a
-/// controller, is warned only of the keys that it adds.
+/// Warns of misspelled keys in either kind of set. If an update leaves the spec unchanged, as a
+/// controller's does, only the keys that it adds get a warning.
 pub(super) fn check(new: &Value, old: Option<&Value>, errors: &mut ErrorList) {
     let mut found = warnings(new);
     if !found.is_empty()
@@ -80,7 +80,8 @@ fn warnings(set: &Value) -> BTreeSet<String> {
     search.warnings
 }
 
-/// A traversal of the keys in an object: those of maps, and those that fields refer to.
+/// A search for misspelled keys, among map keys and in fields whose value is a key, such as
+/// selectors.
 #[derive(Default)]
 struct Search {
     /// The field path of the value that is being visited.
@@ -89,7 +90,8 @@ struct Search {
 }
 
 impl Search {
-    /// Visits the value or a list item of `field`, which `step` leads to from the current path.
+    /// Searches `value`, which is the value or a list item of `field`. `step` is appended to the
+    /// current path meanwhile.
     fn visit(&mut self, step: &str, field: &str, value: &Value) {
         let parent_length = self.path.len();
         self.path.push_str(step);
@@ -138,7 +140,8 @@ fn referenced_key<'a>(field: &str, text: &'a str) -> Option<&'a str> {
     }
 }
 
-/// Returns the key that `key` stands for, if its domain is or resembles one of the controllers.
+/// Returns the key that the user probably meant, or `None` if the domain of `key` does not resemble
+/// an lws domain.
 fn intended_key(key: &str) -> Option<String> {
     let (domain, name) = key.split_once('/')?;
     let domain = intended_domain(domain)?;
@@ -147,7 +150,8 @@ fn intended_key(key: &str) -> Option<String> {
         let (_, known_name) = known.split_once('/').unwrap_or_default();
         is_within(&lowercase, &known_name.to_ascii_lowercase(), 1)
     });
-    // Both kinds have some of the names, so the key of the same kind takes precedence.
+    // Names such as `paused` exist for both kinds of set, so prefer the key with the matching
+    // domain.
     Some(
         match similar.max_by_key(|known| known.starts_with(domain)) {
             Some(known) => known.to_owned(),
@@ -156,10 +160,10 @@ fn intended_key(key: &str) -> Option<String> {
     )
 }
 
-/// Returns the domain of the controllers that `domain` is or resembles.
+/// Returns the lws key domain that `domain` equals or resembles.
 ///
-/// A domain resembles it if it has a few typos, or names the kind under another domain of
-/// Kubernetes.
+/// A similar domain has a few typos, or has the name of the kind under another Kubernetes domain,
+/// such as `leaderworkerset.x-k8s.io`.
 fn intended_domain(domain: &str) -> Option<&'static str> {
     let domain = domain.to_ascii_lowercase();
     let (first, rest) = domain.split_once('.')?;
@@ -174,7 +178,8 @@ fn intended_domain(domain: &str) -> Option<&'static str> {
     None
 }
 
-/// Compares the lengths first, because the edit distance of a long text is expensive.
+/// Returns whether `text` is at most `typos` edits from `expected`. Compares the lengths first,
+/// because the edit distance of a long text is expensive.
 fn is_within(text: &str, expected: &str, typos: usize) -> bool {
     text.len().abs_diff(expected.len()) <= typos && osa_distance(text, expected) <= typos
 }

@@ -1,11 +1,13 @@
 //! Merges the annotation `leaderworkerset.sigs.k8s.io/overrides` into the spec of a set.
 //!
-//! A platform or chart builds the spec itself, but passes annotations through. The annotation holds
-//! a part of a spec, the *overrides*, which admission merges into the set at every write. The
-//! controllers see only the spec. `docs/reference/overrides.md` describes the behavior for users.
+//! Some platforms and charts build the spec themselves, but pass annotations through. The
+//! annotation holds a partial spec, the *overrides*, which admission merges into the set at every
+//! write. The controllers see only the spec. `docs/reference/overrides.md` describes the behavior
+//! for users.
 //!
-//! No override changes a pod, so the annotation can be added, changed and removed at any time.
-//! [`creation`] has the rules that make this true for `groupIdentity` and `podTerminationPolicy`.
+//! No override changes a running pod, so the annotation can be added, changed and removed at any
+//! time. To keep that true, [`creation`] applies `groupIdentity` and `podTerminationPolicy` only to
+//! new sets and roles.
 
 mod creation;
 mod parse;
@@ -24,11 +26,11 @@ use crate::model::{ErrorList, Kind};
 /// The field manager of `kubectl apply` without `--server-side`.
 const CLIENT_SIDE_APPLY: &str = "kubectl-client-side-apply";
 
-/// Merges the overrides into a `set` of this `kind`, and resets the fields that have left them.
-/// Returns the warnings.
+/// Merges the `overrides` annotation into the spec of `set`, and resets the fields that were
+/// removed from the annotation. Returns the warnings.
 ///
 /// # Errors
-/// Returns the errors in an annotation that differs from the stored one.
+/// Fails if the annotation is invalid and differs from the stored one.
 pub(super) fn apply(
     kind: Kind,
     set: &mut Value,
@@ -40,7 +42,8 @@ pub(super) fn apply(
     let new = match read(kind, set) {
         Ok(overrides) => overrides,
         Err(errors) if is_changed => return Err(errors),
-        // Upstream stores any text. The set must stay editable.
+        // Only warn of an invalid stored annotation, so that the set stays editable. Upstream
+        // accepts any text there.
         Err(errors) => return Ok(vec![format!("the overrides are ignored: {errors}")]),
     };
     let mut warnings = Vec::new();
@@ -50,8 +53,10 @@ pub(super) fn apply(
         warnings.extend(removal::reset(set, &previous, &new, field_manager));
         previously_chosen = previous.at_creation;
     }
-    // A manifest is expected to lack the overrides. It has no UID, unless kubectl has turned it
-    // into a patch. Test: `client_side_apply_of_a_manifest_gets_no_warning`.
+    // Warn if the overrides undo a direct edit of the spec. Do not warn if the client sends a
+    // manifest, which is expected to lack the overridden values. A manifest has no UID, unless
+    // client-side apply turned it into a patch.
+    // Test: `client_side_apply_of_a_manifest_gets_no_warning`.
     let is_edit = !is_changed
         && field_manager != CLIENT_SIDE_APPLY
         && !raw(set, "/metadata/uid").is_null()
@@ -81,7 +86,7 @@ fn read(kind: Kind, set: &Value) -> Result<Overrides, ErrorList> {
     let Some(text) = set.get_annotation(OVERRIDES) else {
         return Ok(Overrides::default());
     };
-    // The DisaggregatedSet controller would undo them.
+    // Deny overrides on a child of a DisaggregatedSet, because its controller would undo them.
     if let Some(parent) = controller_name(set, Kind::DisaggregatedSet) {
         let mut errors = ErrorList::default();
         errors.forbidden(path(), format!("set it on DisaggregatedSet {parent}"));
@@ -91,7 +96,7 @@ fn read(kind: Kind, set: &Value) -> Result<Overrides, ErrorList> {
 }
 
 fn merge(set: &mut Value, overrides: &Overrides) {
-    // A spec of another type stays as it is, so that the schema rejects it.
+    // Skip a `spec` that is not an object, so that the schema still rejects it.
     let merge_into = |owner: &mut Value, fields: &Value| {
         if let Some(spec) = owner.get_mut("spec").filter(|spec| spec.is_object()) {
             json_patch::merge(spec, fields);
@@ -106,12 +111,14 @@ fn merge(set: &mut Value, overrides: &Overrides) {
 /// Iterates over the roles of a DisaggregatedSet. A LeaderWorkerSet has none.
 fn roles(set: &mut Value) -> impl Iterator<Item = &mut Value> {
     let roles = set.pointer_mut("/spec/roles").and_then(Value::as_array_mut);
-    // Further roles are denied later. Each would get a copy of the overrides until then.
+    // Stop at `MAX_ROLES` to bound memory, because each role gets a copy of the overrides.
+    // Validation denies further roles later.
     roles.into_iter().flatten().take(MAX_ROLES)
 }
 
-/// Names the annotation in the `errors` that it causes, and denies overrides that were not merged.
-/// That happens if the mutating webhook fails open, or its configuration is outdated.
+/// Denies a set whose overrides were not merged, which happens if the mutating webhook fails open
+/// or its configuration is outdated. Also adds the annotation's name to those `errors` that concern
+/// an overridden field.
 pub(super) fn check(kind: Kind, new: &Value, old: Option<&Value>, errors: &mut ErrorList) {
     let stored = old.unwrap_or(&Value::Null);
     if new.get_annotation(OVERRIDES).is_none() {
@@ -142,12 +149,13 @@ pub(super) fn check(kind: Kind, new: &Value, old: Option<&Value>, errors: &mut E
     }
 }
 
-/// Returns whether the overrides of a set have the field at `path`, or a part of it.
+/// Returns whether the `overrides` annotation of `set` sets the field at `path`, or a part of it.
 pub(super) fn has_field(kind: Kind, set: &Value, path: &str) -> bool {
     read(kind, set).is_ok_and(|overrides| overrides.sets_field(path))
 }
 
-/// Returns the keys in the annotation of a set as an object, which is empty if they are ignored.
+/// Returns the fields in the `overrides` annotation as one object, or `None` without the
+/// annotation. The object is empty if the annotation is invalid.
 pub(crate) fn keys(kind: Kind, set: &Value) -> Option<Value> {
     set.get_annotation(OVERRIDES)?;
     let overrides = read(kind, set).unwrap_or_default();

@@ -8,25 +8,27 @@ use serde_json::Value;
 use crate::model::ErrorList;
 use crate::model::json::raw;
 
-/// Validates the annotations that a request adds to a LeaderWorkerSet, or changes.
+/// Validates the `paused` annotations that a request adds to a LeaderWorkerSet, or changes.
 pub(super) fn check_lws(new: &Value, old: Option<&Value>, errors: &mut ErrorList) {
     let key = annotation::PAUSED;
     check(key, ds_annotation::PAUSED, new, old, errors);
     let is_child = raw(new, "/metadata/labels").get(ds_label::NAME).is_some();
     if is_child && changed(key, new, old).is_some() {
         errors.warn(format!(
-            "annotation {key} does not stop the rollout of a DisaggregatedSet; set {} on that",
+            "annotation {key} does not stop the rollout of a DisaggregatedSet; set {} on the \
+             DisaggregatedSet",
             ds_annotation::PAUSED
         ));
     }
 }
 
-/// Validates the annotations that a request adds to a DisaggregatedSet, or changes.
+/// Validates the `paused` annotations that a request adds to a DisaggregatedSet, or changes.
 pub(super) fn check_ds(new: &Value, old: Option<&Value>, errors: &mut ErrorList) {
     check(ds_annotation::PAUSED, annotation::PAUSED, new, old, errors);
 }
 
-/// Denies both annotations among those of a role, which are at `path`.
+/// Denies the `paused` annotation of either kind in the `annotations` of a role, which are at
+/// `path`.
 pub(super) fn check_role(
     path: &str,
     annotations: &BTreeMap<String, String>,
@@ -43,8 +45,8 @@ pub(super) fn check_role(
     }
 }
 
-/// Denies a value of `key` that the controller would ignore. The annotation of the `other` kind
-/// gets only a warning, because tools copy annotations from one object to another.
+/// Denies a value of the annotation `key` other than `true` or `false`. `other` is the key for the
+/// other kind of set. It only gets a warning, because tools copy annotations between objects.
 fn check(key: &str, other: &str, new: &Value, old: Option<&Value>, errors: &mut ErrorList) {
     if let Some(value) = changed(key, new, old)
         && !matches!(value.as_str(), Some("true" | "false"))
@@ -59,7 +61,7 @@ fn check(key: &str, other: &str, new: &Value, old: Option<&Value>, errors: &mut 
     }
 }
 
-/// Returns the value of an annotation, unless it is already stored.
+/// Returns the value of the annotation `key` if the request adds or changes it.
 fn changed<'a>(key: &str, new: &'a Value, old: Option<&Value>) -> Option<&'a Value> {
     let stored = old.and_then(|old| raw(old, "/metadata/annotations").get(key));
     raw(new, "/metadata/annotations")

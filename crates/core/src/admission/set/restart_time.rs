@@ -1,10 +1,11 @@
-//! Keeps a restart from being repeated: a pod template keeps the time of its last restart.
+//! Keeps the `restartedAt` annotation in the pod templates when an update omits it.
 //!
-//! A restart writes its time into the pod templates, where the user's manifest does not have it.
-//! Without this module, an apply of that manifest could remove it, which is another rollout.
+//! A restart writes its time into the pod templates, but the user's manifest lacks that time.
+//! Without this module, applying the manifest could remove the annotation and start another
+//! rollout.
 //!
-//! An omitted time also stays when the update changes the templates. The revert of a bad image then
-//! returns to the revision that the old groups run. Only an undo can remove the time.
+//! The time also stays when the update changes the templates. Reverting a bad image then returns to
+//! the revision that the old groups run. Only `kubectl lws rollout undo` can remove the time.
 
 use std::iter;
 
@@ -20,8 +21,8 @@ use crate::model::json::{list_at, list_at_mut, raw};
 use crate::model::state::Annotated as _;
 use crate::revision::ds_hash;
 
-/// Returns the time for a restart of either kind of set. It is `now`, unless admission would ignore
-/// that because the last restart had a clock that was ahead.
+/// Returns the `restartedAt` time for a new restart of either kind of set. That is `now`, or one
+/// second after the last restart if that is later, because admission ignores an earlier time.
 pub fn next(set: &Value, now: Timestamp) -> Timestamp {
     templates(set)
         .filter_map(parsed_time)
@@ -32,15 +33,17 @@ pub fn next(set: &Value, now: Timestamp) -> Timestamp {
 /// The handling of a restart time that is earlier than the stored one.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum EarlierTime {
-    /// It would be the only reason for a rollout.
+    /// Keep the stored time, because the earlier time would be the only reason for a rollout.
     Ignore,
-    /// The update starts a rollout anyway, and may revert a manifest that also had a new time.
+    /// Store the earlier time. The update starts a rollout anyway, and may revert a manifest change
+    /// that included a new time.
     // Test: `revert_of_a_change_with_its_own_time_returns_to_the_earlier_revision`.
     Accept,
 }
 
-/// Puts the stored time into each template of either kind of set that has none. It also replaces an
-/// earlier time, and returns a warning, unless another change in the update starts a rollout.
+/// Copies the stored `restartedAt` time into each pod template that omits it. If a template has an
+/// earlier time and nothing else in the update starts a rollout, also replaces that time and
+/// returns a warning.
 pub(super) fn keep(set: &mut Value, old: &Value) -> Option<String> {
     if is_undo(set, old) {
         return None;
@@ -52,7 +55,8 @@ pub(super) fn keep(set: &mut Value, old: &Value) -> Option<String> {
         EarlierTime::Ignore
     };
     let mut ignores_time = keep_in_templates(set, old, common, earlier);
-    // Further roles are denied later. Each would get a copy of the stored value until then.
+    // Stop at `MAX_ROLES` to bound memory, because each role gets a copy of the stored value.
+    // Validation denies further roles later.
     for role in list_at_mut(set, "/spec/roles").iter_mut().take(MAX_ROLES) {
         let stored = stored_role(old, role);
         if keep_in_templates(role, stored, common, earlier) {
@@ -67,15 +71,17 @@ pub(super) fn keep(set: &mut Value, old: &Value) -> Option<String> {
     ))
 }
 
-/// Returns whether the update is an undo. The mark stays on the set, so that the webhook can be
-/// reinvoked, but it matches no later version.
+/// Returns whether the update comes from `kubectl lws rollout undo`, which sets the
+/// `undone-version` annotation to the stored resourceVersion. The annotation stays on the set, so
+/// that the webhook can be reinvoked, but matches no later version.
 fn is_undo(set: &Value, old: &Value) -> bool {
     set.get_annotation(UNDONE_VERSION)
         .is_some_and(|version| raw(old, "/metadata/resourceVersion") == version)
 }
 
-/// Returns a template of `set` if all have the same time, or null. A new role or leader template
-/// takes that time, so that the revert of its removal returns to the earlier revision.
+/// Returns a pod template of `set` if all templates have the same `restartedAt` time, and otherwise
+/// null. A new role or leader template inherits that time, so that adding a removed one back
+/// returns to the earlier revision.
 // Test: `revert_of_a_change_returns_to_the_restarted_revision`.
 fn common_template(set: &Value) -> &Value {
     let first = templates(set).next().unwrap_or(&Value::Null);
@@ -85,7 +91,8 @@ fn common_template(set: &Value) -> &Value {
     &Value::Null
 }
 
-/// Handles the templates of a LeaderWorkerSet or role. Returns whether it replaced an earlier time.
+/// Restores the `stored` restart time in the pod templates of a LeaderWorkerSet or role. Returns
+/// whether an earlier time was replaced.
 fn keep_in_templates(
     owner: &mut Value,
     stored: &Value,
@@ -111,8 +118,9 @@ fn keep_in_templates(
     ignores_time
 }
 
-/// Removes a leader template that has nothing but the time. Server-side apply leaves that of a
-/// template that it removes, because another field manager wrote the time.
+/// Removes a `leaderTemplate` that contains only the `restartedAt` annotation. Server-side apply
+/// leaves this remainder when it removes the template, because another field manager owns the
+/// annotation.
 // Test: `leader_template_with_nothing_but_the_time_is_removed`.
 fn remove_leftover_leader(owner: &mut Value) {
     let Some(Value::Object(group)) = owner.pointer_mut("/spec/leaderWorkerTemplate") else {
@@ -134,7 +142,8 @@ fn templates(set: &Value) -> impl Iterator<Item = &Value> {
         .flatten()
 }
 
-/// Returns whether the update of either kind of set starts a rollout even without a changed time.
+/// Returns whether the update of either kind of set starts a rollout even without a change of
+/// `restartedAt`.
 fn starts_rollout_anyway(set: &Value, old: &Value) -> bool {
     let is_changed = |role: &Value| {
         let stored = stored_role(old, role);
@@ -146,8 +155,8 @@ fn starts_rollout_anyway(set: &Value, old: &Value) -> bool {
         || roles.iter().any(is_changed)
 }
 
-/// Returns the spec fields of a LeaderWorkerSet or role whose change starts a rollout, without the
-/// time and without default values.
+/// Returns the spec fields of a LeaderWorkerSet or role whose change starts a rollout, without
+/// `restartedAt` and without default values.
 fn rollout_fields(owner: &Value) -> Value {
     let mut spec = json!({
         "leaderWorkerTemplate": raw(owner, "/spec/leaderWorkerTemplate"),
@@ -166,7 +175,7 @@ fn metadata(role: &Value) -> [Option<&Value>; 2] {
         .map(|pointer| role.pointer(pointer).filter(|map| **map != json!({})))
 }
 
-/// Returns the text of the annotation, which is empty without a restart.
+/// Returns the `restartedAt` annotation of a pod template, or an empty string.
 fn time(template: &Value) -> &str {
     template.get_annotation(RESTARTED_AT).unwrap_or_default()
 }

@@ -63,7 +63,8 @@ impl Violations {
             let path = child_path(path, name);
             match (path.as_str(), field_schema(schema, name)) {
                 ("metadata", Some(_)) => self.check_metadata(field),
-                // The API server rejects unknown fields in the status, but ignores its values.
+                // Report unknown fields in the status but no invalid values, as the API server
+                // does.
                 ("status", Some(schema)) => {
                     let before = self.errors.len();
                     self.check_value(&path, schema, field);

@@ -22,8 +22,9 @@ pub(super) struct AnnotatedGroup<'a> {
     pub ds: &'a BTreeMap<String, String>,
 }
 
-/// Denies values that Volcano would reject or ignore. Call it only if Volcano is the provider:
-/// otherwise Volcano interprets the annotations of the pods itself.
+/// Denies annotation values that Volcano would reject or ignore. Call it only if Volcano is the
+/// configured provider. Otherwise, lws creates no Volcano PodGroups and does not read these
+/// annotations.
 pub(super) fn check(group: &AnnotatedGroup<'_>, errors: &mut ErrorList) {
     let annotations = VolcanoAnnotations::merge(pairs(group.own), group.template, pairs(group.ds));
     if let Some((source, queue)) = annotations.queue()

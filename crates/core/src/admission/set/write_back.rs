@@ -1,8 +1,8 @@
-//! Admits the update of a client that writes a whole set and omits the parts that it does not know.
+//! Handles updates from clients that write a whole set and omit the parts that they do not know.
 //!
-//! `kubectl replace` omits the annotations that the controllers store, and a client with upstream's
-//! Go types omits the [extensions](lws_api::extensions). The status needs no protection, because an
-//! update of the set itself never changes it.
+//! `kubectl replace` omits the annotations in which the controllers store state. A client with
+//! upstream's Go types omits the [extensions](lws_api::extensions). The status needs no protection,
+//! because an update of the set itself never changes it.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +17,8 @@ use crate::admission::object::is_terminating;
 use crate::model::json::raw;
 use crate::model::{ErrorList, Kind, state};
 
-/// The field managers that send only what they mean to change.
+/// The field managers that send only what they mean to change. If they remove an annotation, it is
+/// not restored.
 const DELIBERATE_MANAGERS: [&str; 4] = [
     FIELD_MANAGER,
     "kubectl-annotate",
@@ -25,17 +26,18 @@ const DELIBERATE_MANAGERS: [&str; 4] = [
     "kubectl-patch",
 ];
 
-/// The response to an update that may omit stored state.
+/// The response to an update that may omit the annotations in which the controllers store state.
 #[derive(Debug, Default)]
 pub struct RestoredState {
-    /// The JSON patch that puts the state back. It is empty if nothing is missing.
+    /// The JSON patch that restores the annotations. It is empty if none is missing.
     pub patch: Patch,
-    /// The warning for a client that may have meant to remove the state. Admission cannot tell a
-    /// patch that does from an update that omits it.
+    /// A warning that the annotations were kept. The client may have meant to remove them, but
+    /// admission cannot distinguish that from an accidental omission.
     pub warning: Option<String>,
 }
 
-/// Puts back the [stored state](state::ON_SETS) that an update of either kind of set omits.
+/// Restores the [state annotations](state::ON_SETS) of the controllers if an update of either kind
+/// of set omits them.
 ///
 /// `field_manager` comes from the options of the request, and is empty if they name none.
 pub fn restore_state(new: &Value, old: &Value, field_manager: &str) -> RestoredState {
@@ -53,7 +55,7 @@ pub fn restore_state(new: &Value, old: &Value, field_manager: &str) -> RestoredS
     if missing.is_empty() {
         return RestoredState::default();
     }
-    // A manifest never has these annotations, so replacing a set with one is no cause for concern.
+    // Do not warn for `kubectl replace`, because a manifest is expected to lack these annotations.
     let warning = if field_manager == "kubectl-replace" {
         None
     } else {
@@ -76,8 +78,8 @@ pub fn restore_state(new: &Value, old: &Value, field_manager: &str) -> RestoredS
     }
 }
 
-/// Warns if an update removes fields that upstream v1.0.0 lacks. It cannot be denied or reverted,
-/// because it looks the same when the user means it.
+/// Warns if an update removes fields that upstream v1.0.0 lacks, as a client with upstream's types
+/// does by accident. The update is allowed, because a deliberate removal looks the same.
 pub(super) fn warn_of_removed_fields(
     kind: Kind,
     new: &Value,

@@ -1,7 +1,9 @@
-//! Denies changes to the replicas of objects that a set scales.
+//! Denies changes to the replicas of the StatefulSets, Deployments and child LeaderWorkerSets that
+//! a set manages.
 //!
-//! The controller would undo such a change, but Kubernetes deletes groups first. An autoscaler with
-//! the wrong target would repeat that at every poll, so that no group ever finishes loading.
+//! The controller would undo such a change, but only after Kubernetes has deleted groups. An
+//! autoscaler with the wrong target would repeat the change at every poll, so that no group ever
+//! finishes loading.
 
 use lws_api::names::{ds_label, label};
 use serde::Deserialize;
@@ -23,11 +25,12 @@ pub fn metadata(object: &Value) -> Option<Meta> {
     Some(metadata.meta)
 }
 
-/// Validates a change that another client than the manager makes to the replicas of an object. An
-/// orphan and a terminating object can be scaled.
+/// Validates a change to the replicas of `object` by a client other than the lws manager. Orphaned
+/// and terminating objects may be scaled.
 ///
 /// # Errors
-/// Returns the denial message, with the object to scale instead, if a set scales this one.
+/// If a set manages the replicas, returns the denial message, which names the object to scale
+/// instead.
 pub fn validate(kind: Kind, object: &Meta) -> Result<(), String> {
     let is_controlled_by = |kind| object.controller_of_kind(kind).is_some();
     let (lws, ds) = (object.label(label::NAME), object.label(ds_label::NAME));

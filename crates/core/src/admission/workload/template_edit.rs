@@ -1,4 +1,4 @@
-//! Keeps changes to the pod templates of our own objects within the rollout limits.
+//! Keeps edits of the pod templates in the objects that lws manages within the rollout limits.
 //!
 //! The StatefulSet controller knows nothing about groups. After an edit of the templates, it would
 //! delete leaders regardless of their workers, and a worker of every group at the same time.
@@ -10,13 +10,13 @@
 //! | A worker StatefulSet | Undone, unless intended | Denied |
 //! | A LeaderWorkerSet or DisaggregatedSet | Undone | Allowed: it starts a rollout |
 //!
-//! The controller changes a template without intending to if another mutating webhook rewrites its
+//! The controller changes a template unintentionally if another mutating webhook rewrites its
 //! request. Such a webhook can run before or after ours, so mutation asks to be reinvoked, and
-//! validation checks the final object. The same happens to the garbage collector when it orphans a
-//! child, so that change is undone too.
+//! validation checks the final object. A webhook can also rewrite the garbage collector's request
+//! to orphan a child, so that change is undone too.
 //!
-//! The update strategy of the leaders enforces the limits, so only the controller may loosen it,
-//! and a new template is denied if the strategy that it would be stored with does not pace it.
+//! The update strategy of the leader StatefulSet or Deployment enforces the limits, so only the
+//! controller may loosen it. A new template is denied if its strategy would not enforce the limits.
 
 use json_patch::jsonptr::Pointer;
 use json_patch::{AddOperation, Patch, PatchOperation, RemoveOperation};
@@ -48,7 +48,7 @@ const ROLLING_UPDATE: &str = "/spec/updateStrategy/rollingUpdate";
 /// An update of a StatefulSet, a Deployment or a set.
 #[derive(Clone, Copy, Debug)]
 pub struct ObjectUpdate<'a> {
-    /// The object as the admission plugins so far have left it.
+    /// The submitted object, including the changes of earlier admission plugins.
     pub new: &'a Value,
     /// The stored object.
     pub old: &'a Value,
@@ -64,7 +64,7 @@ impl ObjectUpdate<'_> {
         if !self.changes(TEMPLATE) {
             operations.extend(self.keep_strategy());
         } else if self.intends_template() {
-            operations.extend(self.pace_edit());
+            operations.extend(self.keep_edit_within_limits());
         } else {
             operations.push(self.undo(TEMPLATE));
             operations.extend(self.keep_strategy());
@@ -75,15 +75,16 @@ impl ObjectUpdate<'_> {
         Some(Patch(operations))
     }
 
-    /// Returns the operation that keeps an update with the stored template from speeding up a
-    /// rollout, whether one is in progress or starts later.
+    /// Returns the operation that restores the stored update strategy of a leader StatefulSet or
+    /// Deployment. This keeps the update from speeding up a current or future rollout.
     fn keep_strategy(self) -> Option<PatchOperation> {
         controller_name(self.old, Kind::LeaderWorkerSet)?;
-        // Any strategy is an improvement on `Recreate`.
+        // Allow any change away from `Recreate`, because no strategy is less safe.
         if recreates(self.old) {
             return None;
         }
-        // The controller never asks for `Recreate`. A denial would block its scaling.
+        // Allow the controller any strategy except `Recreate`, which only another webhook can have
+        // added. That change is undone rather than denied, because a denial would block scaling.
         if self.is_by_controller() && !recreates(self.new) {
             return None;
         }
@@ -96,9 +97,9 @@ impl ObjectUpdate<'_> {
         None
     }
 
-    /// Returns the operation that keeps another client's edit of the leaders' template within the
-    /// limits.
-    fn pace_edit(self) -> Option<PatchOperation> {
+    /// Returns the operation that keeps another client's edit of the leader template within the
+    /// rollout limits. It raises a StatefulSet's partition, or restores a Deployment's strategy.
+    fn keep_edit_within_limits(self) -> Option<PatchOperation> {
         if self.is_by_controller() {
             return None;
         }
@@ -109,7 +110,8 @@ impl ObjectUpdate<'_> {
         if !self.exposes_leaders() {
             return None;
         }
-        // The LeaderWorkerSet controller lowers the partition again, group by group.
+        // Raise the partition to the replicas, so that no leader is replaced yet. The
+        // LeaderWorkerSet controller lowers it again, group by group.
         let mut rolling_update = raw(self.new, ROLLING_UPDATE).clone();
         let partition = json!({"partition": raw(self.old, "/spec/replicas")});
         json_patch::merge(&mut rolling_update, &partition);
@@ -121,11 +123,11 @@ impl ObjectUpdate<'_> {
     /// # Errors
     /// Returns the denial message if the new template would replace pods outside the limits.
     pub fn validate_workload(self) -> Result<(), String> {
-        if !self.changes(TEMPLATE) || is_terminating(self.new) || self.retires_workers() {
+        if !self.changes(TEMPLATE) || is_terminating(self.new) || self.prepares_worker_deletion() {
             return Ok(());
         }
-        // A partition cannot delay the restart of workers, because a group is unready while its
-        // StatefulSet has an update pending.
+        // Deny any template change in a worker StatefulSet. Raising its partition would not help,
+        // because a group is unready while its StatefulSet has an update pending.
         if let Some(leader) = self.owner(Kind::Pod) {
             return Err(format!(
                 "the request or a mutating webhook changes the pod template of a worker \
@@ -138,7 +140,7 @@ impl ObjectUpdate<'_> {
         }
         if !self.is_by_controller() {
             let groups = self.old.get_annotation(annotation::REPLICAS);
-            self.check_own_limits(groups.and_then(|groups| groups.parse().ok()))?;
+            self.check_role_limits(groups.and_then(|groups| groups.parse().ok()))?;
         }
         if replicas(self.old) == 0 {
             return Ok(());
@@ -150,7 +152,8 @@ impl ObjectUpdate<'_> {
         }
     }
 
-    /// Fails if the leader Deployment would not pace its new template by whole groups.
+    /// Fails if the leader Deployment would roll out its new template faster than the rollout
+    /// limits allow.
     fn check_deployment(self) -> Result<(), String> {
         let cause = if recreates(self.new) {
             "while spec.strategy.type is Recreate"
@@ -189,8 +192,9 @@ impl ObjectUpdate<'_> {
         Ok(())
     }
 
-    /// Returns the operations that keep the pod templates of either kind of set when a controller
-    /// updates it, for example to scale or orphan it. No controller ever intends to change them.
+    /// Returns the operations that undo pod template changes in either kind of set, if an lws
+    /// controller or the garbage collector sent the update. Neither intends such a change, so it
+    /// comes from another webhook.
     pub fn mutate_set(self) -> Vec<PatchOperation> {
         if !self.is_by_controller() && !self.orphans_child_of(Kind::DisaggregatedSet) {
             return Vec::new();
@@ -206,7 +210,8 @@ impl ObjectUpdate<'_> {
     /// Validates the update of a LeaderWorkerSet that may be a child of a DisaggregatedSet.
     ///
     /// # Errors
-    /// Returns the denial message if a rollout within the child would exceed a limit of its set.
+    /// Returns the denial message if the update starts a rollout in the child that would exceed a
+    /// limit of the DisaggregatedSet.
     pub fn validate_lws(self) -> Result<(), String> {
         if self.is_by_controller()
             || is_terminating(self.new)
@@ -217,12 +222,13 @@ impl ObjectUpdate<'_> {
         if revision_of(self.new) == revision_of(self.old) {
             return Ok(());
         }
-        self.check_own_limits(raw(self.old, "/spec/replicas").as_u64())
+        self.check_role_limits(raw(self.old, "/spec/replicas").as_u64())
     }
 
-    /// Fails if the object is a child of a DisaggregatedSet with this many `groups`, or the leader
-    /// workload of one, and the limits of that child do not express those of its role.
-    fn check_own_limits(self, groups: Option<u64>) -> Result<(), String> {
+    /// Fails if a rollout within one child of a DisaggregatedSet could exceed the limits of its
+    /// role. That is possible with sub-roles, or while the child's number of `groups` differs from
+    /// its full size. The object is the child LeaderWorkerSet or its leader workload.
+    fn check_role_limits(self, groups: Option<u64>) -> Result<(), String> {
         let labels = raw(self.old, "/metadata/labels");
         let Some(set) = labels.get(ds_label::NAME).and_then(Value::as_str) else {
             return Ok(());
@@ -246,16 +252,18 @@ impl ObjectUpdate<'_> {
         ))
     }
 
-    /// Returns whether the StatefulSet controller would replace an existing pod by itself. It is
-    /// false for a Deployment.
+    /// Returns whether the partition is low enough for the StatefulSet controller to replace an
+    /// existing leader by itself. Always false for a Deployment.
     fn exposes_leaders(self) -> bool {
         partition(self.new) < replicas(self.old)
     }
 
-    /// Returns whether a new revision exposes more than the leaders above the replicas of the set.
-    /// Neither our controller nor upstream's asks for that.
+    /// Returns whether the partition lets the StatefulSet controller replace a leader whose index
+    /// is below the set's `replicas`. Neither lws nor upstream requests that together with a new
+    /// revision.
     fn exposes_desired_leaders(self) -> bool {
-        // The controller adds a missing revision label without starting a rollout.
+        // A StatefulSet without a revision label gets one from the controller, which starts no
+        // rollout.
         let labels = raw(self.old, "/metadata/labels");
         if labels.get(label::REVISION).is_none() {
             return false;
@@ -268,13 +276,16 @@ impl ObjectUpdate<'_> {
     /// Returns whether the client means to change the template of a workload.
     fn intends_template(self) -> bool {
         if self.is_by_controller() {
-            return self.has_new_revision() || self.restores_template() || self.retires_workers();
+            return self.has_new_revision()
+                || self.restores_template()
+                || self.prepares_worker_deletion();
         }
         !self.orphans_child_of(Kind::LeaderWorkerSet) && !self.orphans_child_of(Kind::Pod)
     }
 
-    /// Returns the name of the workload's controller of this kind, even if the update removes it:
-    /// the pods still run groups. Only the garbage collector is exempt, so that deletions finish.
+    /// Returns the name of the workload's controller of this `kind`. A reference that the update
+    /// removes still counts, because the pods keep running. It does not count if the garbage
+    /// collector removes it, so that deletions can finish.
     fn owner(&self, kind: Kind) -> Option<&str> {
         if self.orphans_child_of(kind) {
             return None;
@@ -286,8 +297,9 @@ impl ObjectUpdate<'_> {
         requester::is_controller(self.field_manager)
     }
 
-    /// Returns whether the update removes a controller of this kind, as the garbage collector does
-    /// in a deletion with `--cascade=orphan`. Unlike kubectl, it names no field manager.
+    /// Returns whether the garbage collector is removing the controller reference of this `kind`,
+    /// as after a deletion with `--cascade=orphan`. Unlike kubectl, the garbage collector names no
+    /// field manager.
     fn orphans_child_of(self, kind: Kind) -> bool {
         self.field_manager.is_empty()
             && controller_name(self.old, kind).is_some()
@@ -304,9 +316,10 @@ impl ObjectUpdate<'_> {
         self.new.get_annotation(key) != self.old.get_annotation(key)
     }
 
-    /// Returns whether the controller prepares a worker StatefulSet for the deletion of its group,
-    /// by shortening the grace period. Under `OnDelete`, a new template replaces no pod.
-    fn retires_workers(self) -> bool {
+    /// Returns whether the controller is shortening the grace period in a worker StatefulSet before
+    /// it deletes the group. That template change is safe, because the `OnDelete` strategy replaces
+    /// no pod.
+    fn prepares_worker_deletion(self) -> bool {
         self.is_by_controller()
             && controller_name(self.new, Kind::Pod).is_some()
             && raw(self.new, STS_STRATEGY_TYPE) == "OnDelete"
@@ -333,13 +346,15 @@ fn set(pointer: &'static str, value: Value) -> PatchOperation {
     })
 }
 
-/// Tells a Deployment from a StatefulSet, whose update strategy the API server always sets.
+/// Returns whether the workload is a Deployment. Only a StatefulSet has `spec.updateStrategy`,
+/// which the API server always sets.
 fn is_deployment(workload: &Value) -> bool {
     workload.pointer(STS_STRATEGY).is_none()
 }
 
-/// Returns whether a workload may replace all its pods at once. Kubernetes 1.38 lets a StatefulSet
-/// do so, and a later version may add another way.
+/// Returns whether the workload's strategy may replace all its pods at once. Kubernetes 1.38 adds
+/// such a strategy to StatefulSets. Any unknown strategy counts too, because a later version may
+/// add more.
 // Test: `only_on_delete_is_safer_than_a_partition`.
 fn recreates(workload: &Value) -> bool {
     match raw(workload, STS_STRATEGY_TYPE).as_str() {

@@ -15,7 +15,7 @@ fn policy() -> Value {
     json!({"capacityPolicy": {"schedulingDeadlineSeconds": 0, "avoidNodes": {}}})
 }
 
-/// Starts the set `x`, whose revision `r` is known to work.
+/// Starts the set `x` with `avoidNodes`. Its revision `r` has been available.
 fn avoiding() -> Builder<Lws> {
     lws("x")
         .spec(policy())
@@ -65,7 +65,7 @@ fn third_rejection_steers_the_next_pod_before_anything_is_stored() {
 }
 
 #[test]
-fn reboot_under_serving_groups_makes_no_suspect() {
+fn node_reboot_under_serving_groups_counts_no_failure() {
     let mut cache = cache_with(avoiding());
     let serving = |group: u32| {
         leader(group).annotation(annotation::GROUP_WAS_READY, format!("leader{group}"))

@@ -111,7 +111,7 @@ fn apply_event(cache: &mut Cache, stored: &mut BTreeMap<ObjectKey, Pod>, event: 
 
 proptest! {
     #[test]
-    fn any_event_sequence_yields_the_same_cache_as_a_list(events in prop::collection::vec(event(), 0..30)) {
+    fn any_event_sequence_produces_the_same_cache_as_a_list(events in prop::collection::vec(event(), 0..30)) {
         let (mut cache, mut stored) = (Cache::default(), BTreeMap::new());
         for event in events {
             apply_event(&mut cache, &mut stored, event);

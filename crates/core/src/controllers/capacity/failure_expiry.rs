@@ -1,5 +1,5 @@
-//! Removes the failures that no longer count from `status.nodeFailures`, and reports the
-//! [`NodeRanking`] in `status.avoidedNodes`, for both kinds of set.
+//! Removes expired failures from `status.nodeFailures`, and lists the nodes that new pods avoid in
+//! `status.avoidedNodes`.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,18 +20,19 @@ use crate::plan::{OnError, Reason, Step};
 use crate::policies::faulty_nodes::{NodeRanking, explain_avoided_nodes, has_expired};
 use crate::status::patch::patch_failure_log;
 
-/// The number of node names in all stored failures together.
+/// The maximum number of node names in all entries of `status.nodeFailures` together.
 const MAX_STORED_NAMES: usize = 1_000;
 
-/// A log, and what has happened since its failures.
+/// The `status.nodeFailures` of one set, with the facts that decide which failures still count.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LogSnapshot {
     pub log: FailureLog,
-    /// For each node of a failed start, the times at which the ready groups on it become available.
+    /// For each node on which a group failed to start, the times at which the ready groups on that
+    /// node become available.
     pub good_starts: BTreeMap<String, Vec<Timestamp>>,
-    /// The revisions that have worked.
+    /// The revisions that have had an available group.
     pub ever_available_revisions: BTreeSet<String>,
-    /// The revisions that have a leader or can get one.
+    /// The revisions of the existing leader pods, and of the template for new leaders.
     pub used_revisions: BTreeSet<String>,
 }
 
@@ -62,19 +63,20 @@ impl LogSnapshot {
             let users = leaders.chain(cache.leader_workload(set));
             used_revisions.extend(users.map(|it| it.label(label::REVISION)));
         }
-        let working = sets
+        let ever_available = sets
             .iter()
             .flat_map(|set| &set.status.ever_available_revisions);
         Self {
             good_starts: good_starts.collect(),
-            ever_available_revisions: working.cloned().collect(),
+            ever_available_revisions: ever_available.cloned().collect(),
             used_revisions: used_revisions.into_iter().map(str::to_owned).collect(),
             log,
         }
     }
 }
 
-/// Returns the time at which the group of `pod` becomes available, if it is ready and in `sets`.
+/// Returns when the group of `pod` becomes available. Returns `None` unless the group is serving
+/// and belongs to one of `sets`.
 fn good_start(pod: &Pod, sets: &[&Lws], cache: &Cache) -> Option<Timestamp> {
     let key = pod.meta.lws_key()?;
     let lws = sets.iter().find(|set| *set.key() == key)?;
@@ -84,7 +86,7 @@ fn good_start(pod: &Pod, sets: &[&Lws], cache: &Cache) -> Option<Timestamp> {
     let workers = cache.workers_of(group);
     let available = group.available_at(&workers, &ignored, lws.spec.min_ready_seconds);
     let health = group.health_with(&workers, available.is_some());
-    // The pod can be a worker of the previous leader.
+    // Skip a terminating pod, because it may be a worker of the group's previous leader.
     if pod.meta.is_terminating() || !health.is_serving() {
         return None;
     }
@@ -94,8 +96,8 @@ fn good_start(pod: &Pod, sets: &[&Lws], cache: &Cache) -> Option<Timestamp> {
     Some(available?.max(ready))
 }
 
-/// Returns the write that stores the new failures of a log, removes those that no longer count, and
-/// reports the suspects. Returns `None` if the status is up to date.
+/// Returns the status write that stores new node failures, removes expired ones, and updates
+/// `status.avoidedNodes`. Returns `None` if the status is up to date.
 pub(super) fn update(snapshot: &LogSnapshot, now: Timestamp) -> Option<Step> {
     let log = &snapshot.log;
     let next = FailureLog {
@@ -130,7 +132,7 @@ pub(super) fn update(snapshot: &LogSnapshot, now: Timestamp) -> Option<Step> {
     Some(step.events_on_success(events).on_error(OnError::Continue))
 }
 
-/// Returns the delay until the next failure stops counting, which causes no watch event.
+/// Returns the delay until the next node failure expires. No watch event reports an expiry.
 pub(super) fn requeue_after(snapshot: &LogSnapshot, now: Timestamp) -> Option<Duration> {
     let log = &snapshot.log;
     let mut ends = Vec::from_iter(snapshot.good_starts.values().flatten().copied());
@@ -142,7 +144,8 @@ pub(super) fn requeue_after(snapshot: &LogSnapshot, now: Timestamp) -> Option<Du
     until_next(ends, now)
 }
 
-/// Returns the failures that still count, each against the nodes that it still does.
+/// Returns the node failures that have not expired. A failed start no longer lists the nodes on
+/// which a group has since become available.
 fn remaining(snapshot: &LogSnapshot, now: Timestamp) -> Vec<(&String, NodeFailure)> {
     let log = &snapshot.log;
     let Some(period) = log.policies.iter().map(AvoidNodes::period).max() else {
@@ -158,8 +161,9 @@ fn remaining(snapshot: &LogSnapshot, now: Timestamp) -> Vec<(&String, NodeFailur
         {
             failure.revision.clear();
         }
-        // Otherwise a short outage of the model store would mark the whole pool. A group that was
-        // serving before proves nothing, because it has other GPUs of the node.
+        // Forget a failed start on a node once a group becomes available there. Otherwise, a short
+        // outage of the model store would make pods avoid every node. A group that was available
+        // before the failure does not count, because it uses other GPUs of the node.
         // Test: `later_good_start_clears_the_failed_starts_of_its_nodes`.
         let is_cleared = |node: &String| {
             let mut starts = snapshot.good_starts.get(node).into_iter().flatten();
@@ -169,19 +173,19 @@ fn remaining(snapshot: &LogSnapshot, now: Timestamp) -> Vec<(&String, NodeFailur
         if is_cleared(&failure.node) {
             failure.node.clear();
         }
-        let can_steer =
+        let affects_new_pods =
             failure.revision.is_empty() || snapshot.used_revisions.contains(&failure.revision);
         let is_recent = !clock::is_implausible(time, now) && !has_expired(&failure, period, now);
-        if can_steer && is_recent && !failure.against().is_empty() {
+        if affects_new_pods && is_recent && !failure.against().is_empty() {
             remaining.push((uid, failure));
         }
     }
     remaining
 }
 
-/// Keeps the newest failures, as far as there is room for them. Each node has its own limit, and
-/// revisions that have worked come first, so that neither a node that keeps failing nor a bad image
-/// displaces the rest.
+/// Returns the newest failures that fit into the status. Each node has its own limit, so a node
+/// that keeps failing cannot displace the other nodes. Revisions that have been available come
+/// first, so a bad image cannot displace their failures.
 // Test: `oldest_failures_beyond_the_limits_are_removed`.
 fn within_limits(mut failures: Vec<(&String, NodeFailure)>) -> BTreeMap<String, NodeFailure> {
     failures.sort_by_key(|(_, it)| Reverse((it.revision.is_empty(), it.time.clone())));
@@ -189,8 +193,8 @@ fn within_limits(mut failures: Vec<(&String, NodeFailure)>) -> BTreeMap<String, 
     let mut counts: BTreeMap<&str, i32> = BTreeMap::new();
     for (uid, failure) in &failures {
         let nodes = failure.against();
-        let has_capacity = |node: &String| counts.get(&**node) < Some(&MAX_AFTER_FAILURES);
-        if nodes.iter().any(has_capacity)
+        let is_below_limit = |node: &String| counts.get(&**node) < Some(&MAX_AFTER_FAILURES);
+        if nodes.iter().any(is_below_limit)
             && kept.len() < MAX_NODE_FAILURES
             && names + nodes.len() <= MAX_STORED_NAMES
         {

@@ -1,10 +1,10 @@
-//! Derives `status.reclaims` of each LeaderWorkerSet from the verdict for its namespace.
+//! Computes `status.reclaims`, which lists the groups that lws deletes to reclaim their capacity.
 //!
-//! The group controller deletes a group that is listed there, and the LeaderWorkerSet controller
-//! leaves the gate of its replacement in place.
+//! The group controller deletes each listed group. The LeaderWorkerSet controller keeps the
+//! scheduling gate on the group's replacement.
 //!
-//! A *round* starts with the first yield, and ends when no further one is possible. All
-//! replacements are then ungated.
+//! A *round* is a series of reclaims in one namespace. It ends when no further reclaim can help.
+//! All replacements are then ungated.
 
 #[cfg(test)]
 mod tests;
@@ -44,23 +44,24 @@ pub(super) fn next_status(
         let has_helped = snapshot.last_completion >= start.map(|time| time.0);
         end_round(&mut status, has_helped, now);
     }
-    // The status outlasts the round until all groups have nodes. Until then, a replacement that the
-    // scheduler has yet to try must still count as lacking capacity, or its revision would take the
-    // nodes back. Test: `spare_keeps_the_nodes_that_a_new_revision_has_yielded`.
+    // Keep `status.reclaims` after the last reclaim, until all groups are scheduled. While the
+    // field exists, the set counts as lacking capacity, even before the scheduler has tried the
+    // replacement. Otherwise, the replacement could take the freed nodes back.
+    // Test: `surge_group_keeps_the_nodes_reclaimed_from_a_new_revision`.
     let is_needed =
         !status.groups.is_empty() || (status.round_end_time.is_some() && !own.is_placed);
     is_needed.then_some(status)
 }
 
-/// Returns the entries that still apply, with the time at which each group had left its nodes.
+/// Returns the entries of `status.reclaims.groups` that still apply, with an updated `vacatedTime`.
 fn groups_in_round(own: &PendingSet, now: Timestamp) -> Vec<ReclaimedGroup> {
     let mut groups = Vec::new();
     for (stored, stage) in own.in_round(now) {
         let mut group = stored.clone();
         if stage != ReclaimStage::Vacated {
-            // The time is reset, because a pending worker of the group can still take a freed node
-            // before that worker is deleted. Test:
-            // `group_has_not_left_while_one_of_its_workers_takes_a_node`.
+            // Clear `vacatedTime` if the deleted group occupies a node again. A pending worker can
+            // be bound to a freed node just before that worker is deleted.
+            // Test: `group_has_not_left_while_one_of_its_workers_takes_a_node`.
             group.vacated_time = None;
         } else if group.vacated_time.is_none() {
             group.vacated_time = Some(stored_time(now));
@@ -83,9 +84,9 @@ fn record(status: &mut ReclaimStatus, choice: &Choice<'_>, now: Timestamp) {
     let Some(domain) = choice.domain else {
         return;
     };
-    // A group lands in a listed domain if it has tried all others. One of those may have room by
-    // now, so the search starts over. Test:
-    // `exclusive_group_yields_alone_and_tries_each_domain_in_sequence`.
+    // If the group was scheduled into a topology domain that it should avoid, it has tried all
+    // other domains. Clear the list then, because one of them may have free capacity by now.
+    // Test: `exclusive_group_is_reclaimed_without_a_competitor_and_tries_each_domain`.
     let avoided = &mut status.avoided_domains;
     if avoided.contains(domain) || avoided.len() >= MAX_AVOIDED_DOMAINS {
         avoided.clear();

@@ -1,4 +1,4 @@
-//! Turns the verdict for a namespace into status writes.
+//! Plans the status writes of the capacity controller for one namespace.
 
 use std::time::Duration;
 
@@ -12,8 +12,8 @@ use crate::model::{Kind, Lws, Target};
 use crate::plan::{Intent, OnError, Plan, Precondition, Reason, Step};
 use crate::status::patch::reclaims_patch;
 
-/// The longest requeue delay while a set lacks room. Revisions, StatefulSets and nodes trigger no
-/// reconcile.
+/// The longest requeue delay while a set lacks capacity. The controller must poll, because changes
+/// to revisions, StatefulSets and nodes do not trigger it.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Plans the writes for one namespace. A failed write does not affect the other sets.

@@ -1,4 +1,4 @@
-//! Collects the sets of a namespace that compete for room or avoid nodes.
+//! Reads the sets of a namespace that compete for capacity or have node failures.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,56 +9,61 @@ use lws_api::capacity::ReclaimedGroup;
 use super::failure_expiry::LogSnapshot;
 use crate::cache::Cache;
 use crate::controllers::pending_groups::{PendingGroup, pending_groups, reclaimable};
-use crate::model::state::{self, reclaims};
+use crate::model::state::reclaims;
 use crate::model::{Lws, Members, Placement, Pod};
 use crate::policies::capacity::{CapacityDemand, Shortages, UnscheduledRole};
+use crate::policies::disruption::surge_evictions::eviction_surge_of;
 
 /// The state of `capacityPolicy` in one namespace.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct CapacitySnapshot {
-    /// The sets that take part in yielding, and lack room or have to give some up.
+    /// The sets with a scheduling deadline that lack capacity, or have a group to reclaim.
     pub pending_sets: Vec<PendingSet>,
-    /// The sets that no longer take part, but still have `status.reclaims`.
+    /// The sets that still have `status.reclaims`, although their scheduling deadline no longer
+    /// applies.
     pub opted_out: Vec<Arc<Lws>>,
-    /// The last time at which a group of a set that takes part was completely bound. It is observed
-    /// only while one of those sets keeps replacements gated.
+    /// The last time at which a group became fully scheduled, in any set with a scheduling
+    /// deadline. `None` unless some set lists a group in `status.reclaims`.
     pub last_completion: Option<Timestamp>,
-    /// The last time at which the leader of a group that is still *starting* was bound: its workers
-    /// neither all have a node nor are unschedulable. It is observed like `last_completion`.
+    /// The last time at which the leader of a starting group was bound to a node. A group is
+    /// starting until its workers are all bound, or one is unschedulable. `None` unless some set
+    /// lists a group in `status.reclaims`.
     pub last_start: Option<Timestamp>,
-    /// The logs of node failures that are not empty.
+    /// The `status.nodeFailures` of each set that has any.
     pub failure_logs: Vec<LogSnapshot>,
 }
 
-/// A LeaderWorkerSet that takes part in yielding, and lacks room or has to give some up.
+/// A LeaderWorkerSet with a scheduling deadline that lacks capacity, or has a group to reclaim.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PendingSet {
     pub lws: Arc<Lws>,
     pub pending: Vec<PendingGroup>,
-    /// The room that the `pending` groups wait for.
+    /// The nodes and quota that the `pending` groups wait for.
     pub wanted: CapacityDemand,
-    /// The set has added spares for a drain, and its desired number of groups is bound.
+    /// Whether the set has surge groups for an eviction, and `spec.replicas` groups are scheduled.
     pub has_eviction_surge: bool,
-    /// The groups that give way, each with the name of a leader or set that waits for its room.
-    pub reclaimable: Vec<(Members, Arc<str>)>,
-    /// Whether the set is a child of a DisaggregatedSet, and is [starved](UnscheduledRole).
+    /// The groups that cannot serve and occupy capacity that another revision needs. Each comes
+    /// with the name of the leader or set that waits for the capacity.
+    pub non_serving: Vec<(Members, Arc<str>)>,
+    /// Whether the set is a DisaggregatedSet role that waits for capacity and has no scheduled
+    /// group.
     pub is_unscheduled_role: bool,
-    /// Whether the desired groups and all others, such as surge groups, exist and are bound.
+    /// Whether all groups, including surge groups, exist and are scheduled.
     pub is_placed: bool,
-    /// The stage of each entry of `status.reclaims.groups`, by the UID of its leader.
+    /// The stage of each entry of `status.reclaims.groups`, by the UID of the group's leader.
     pub stages: BTreeMap<String, ReclaimStage>,
 }
 
-/// The progress of one yield.
+/// How far the deletion of a group in `status.reclaims` has progressed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReclaimStage {
     /// The group controller has yet to delete the leader.
     Due,
-    /// The group was not deleted and may no longer yield, for example because it found room.
+    /// The deletion is canceled, for example because the group has been scheduled meanwhile.
     Withdrawn,
-    /// The leader was deleted, and some of the pods still occupy a node.
+    /// The leader was deleted, but some pods of the group still occupy a node.
     Leaving,
-    /// The nodes are free.
+    /// All pods of the group have left their nodes.
     Vacated,
 }
 
@@ -73,18 +78,14 @@ pub fn observe(namespace: &str, cache: &Cache) -> Option<CapacitySnapshot> {
         .leader_worker_sets_in(namespace)
         .partition(|lws| reclaims::deadline(lws).is_some());
     for lws in &participants {
-        let reclaimable = reclaimable(lws, cache);
-        if cache.may_lack_capacity(lws) || !reclaimable.is_empty() {
-            let set = PendingSet::observe(lws, reclaimable, cache);
+        let non_serving = reclaimable(lws, cache);
+        if cache.may_lack_capacity(lws) || !non_serving.is_empty() {
+            let set = PendingSet::observe(lws, non_serving, cache);
             snapshot.pending_sets.push(set);
         }
     }
-    for lws in others
-        .into_iter()
-        .filter(|lws| lws.status.reclaims.is_some())
-    {
-        snapshot.opted_out.push(lws.clone());
-    }
+    let opted_out = others.into_iter().filter(|it| it.status.reclaims.is_some());
+    snapshot.opted_out.extend(opted_out.cloned());
     if snapshot
         .pending_sets
         .iter()
@@ -98,7 +99,7 @@ pub fn observe(namespace: &str, cache: &Cache) -> Option<CapacitySnapshot> {
 }
 
 impl PendingSet {
-    fn observe(lws: &Arc<Lws>, reclaimable: Vec<(Members, Arc<str>)>, cache: &Cache) -> Self {
+    fn observe(lws: &Arc<Lws>, non_serving: Vec<(Members, Arc<str>)>, cache: &Cache) -> Self {
         let shortages = Shortages::observe(lws, cache);
         let pending = pending_groups(lws, &shortages, cache);
         let template = &lws.spec.leader_worker_template;
@@ -107,8 +108,7 @@ impl PendingSet {
             .iter()
             .filter(|group| group.is_reclaimable)
             .map(PendingGroup::members);
-        let is_reclaimable =
-            Vec::from_iter(partial.chain(reclaimable.iter().map(|(group, _)| group)));
+        let eligible = Vec::from_iter(partial.chain(non_serving.iter().map(|(group, _)| group)));
         let desired = usize::try_from(lws.spec.replicas()).unwrap_or_default();
         let existing = cache.leaders_of(lws.key()).count();
         let placed = completions(lws, cache).count();
@@ -117,7 +117,7 @@ impl PendingSet {
                 .map(|group| {
                     (
                         group.leader_uid.clone(),
-                        stage(lws, group, &is_reclaimable, cache),
+                        stage(lws, group, &eligible, cache),
                     )
                 })
                 .collect(),
@@ -126,18 +126,14 @@ impl PendingSet {
                 && UnscheduledRole::of(lws, cache).is_some(),
             is_placed: placed >= desired.max(existing) && !cache.lacks_leaders(lws),
             wanted: CapacityDemand::new(&Vec::from_iter(&shortages.groups), template, lws, cache),
-            has_eviction_surge: cache
-                .leader_workload(lws)
-                .map_or(0, state::surge_eviction_replicas)
-                > 0
-                && placed >= desired,
+            has_eviction_surge: eviction_surge_of(lws, cache) > 0 && placed >= desired,
             lws: lws.clone(),
             pending,
-            reclaimable,
+            non_serving,
         }
     }
 
-    /// Returns the yields whose replacements stay gated, with their stages.
+    /// Returns the reclaimed groups whose replacements must stay gated, each with its stage.
     pub fn in_round(
         &self,
         now: Timestamp,
@@ -151,24 +147,23 @@ impl PendingSet {
 fn stage(
     lws: &Lws,
     reclaimed: &ReclaimedGroup,
-    is_reclaimable: &[&Members],
+    eligible: &[&Members],
     cache: &Cache,
 ) -> ReclaimStage {
-    let is_reclaimed = |pod: &Pod| reclaims::is_about(reclaimed, &pod.meta);
+    let is_reclaimed = |pod: &Pod| reclaims::names_leader(reclaimed, &pod.meta);
     let pods = || cache.pods_with_index(lws.key(), &reclaimed.group);
     if pods().any(|pod| is_reclaimed(pod) && !pod.meta.is_terminating()) {
-        // The group may have found room since it was chosen. Test:
-        // `yield_is_withdrawn_if_the_group_finds_room_first`.
-        if is_reclaimable
-            .iter()
-            .any(|group| is_reclaimed(&group.leader))
-        {
+        // Check that the group may still be reclaimed. It may have been scheduled since it was
+        // chosen.
+        // Test: `reclaim_is_withdrawn_if_the_group_is_scheduled_first`.
+        if eligible.iter().any(|group| is_reclaimed(&group.leader)) {
             return ReclaimStage::Due;
         }
         return ReclaimStage::Withdrawn;
     }
-    // After a failover, a manager with a stale cache may have admitted the replacement too early.
-    // Its pods have the same group index, and the round must not wait for them to leave.
+    // If the replacement is already ungated, do not wait for the pods with this group index to
+    // leave, because they may be its pods. A manager with a stale cache can ungate it early after a
+    // failover.
     // Test: `group_has_left_once_its_replacement_is_admitted`.
     let is_replaced = pods().any(|pod| pod.is_leader() && !is_reclaimed(pod) && !pod.is_gated());
     if !is_replaced && pods().any(|pod| pod.is_bound() && !pod.is_terminal()) {
@@ -177,7 +172,7 @@ fn stage(
     ReclaimStage::Vacated
 }
 
-/// Returns [`Members::placed_at`] for each completely bound group of a set.
+/// Returns, for each fully scheduled group of `lws`, when its last pod was bound.
 fn completions<'a>(lws: &'a Lws, cache: &'a Cache) -> impl Iterator<Item = Timestamp> + 'a {
     cache
         .leaders_of(lws.key())
@@ -185,7 +180,7 @@ fn completions<'a>(lws: &'a Lws, cache: &'a Cache) -> impl Iterator<Item = Times
         .filter_map(|leader| cache.members(leader).placed_at())
 }
 
-/// Returns when the leader of each [starting](CapacitySnapshot::last_start) group was bound.
+/// Returns when each leader was bound whose workers the scheduler has yet to try.
 fn starts<'a>(lws: &'a Lws, cache: &'a Cache) -> impl Iterator<Item = Timestamp> + 'a {
     cache
         .leaders_of(lws.key())

@@ -1,4 +1,7 @@
-//! Decides which partial group of a namespace yields next.
+//! Decides which group of a namespace lws deletes next, so that other groups can use its capacity.
+//!
+//! Such a deletion is a *reclaim*. A *round* is a series of reclaims, during which the replacements
+//! of the deleted groups stay gated.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,60 +17,65 @@ use crate::model::state::{self, reclaims};
 use crate::model::{Lws, Members, Pod, Uid};
 use crate::policies::capacity::{CapacityDemand, Lack};
 
-/// The time that the scheduler gets to use free room. By default, kube-scheduler retries a pod
-/// within 10 seconds.
+/// How long lws waits for the scheduler to use free capacity. By default, kube-scheduler retries a
+/// pod within 10 seconds.
 const SETTLE_TIME: Duration = Duration::from_secs(15);
 
-/// The next step for all groups of a namespace that take part in yielding.
+/// Whether to delete a group of the namespace now, in order to reclaim its capacity.
 #[derive(Debug)]
 pub(super) enum ReclaimVerdict<'a> {
-    /// A group yields now.
+    /// Delete this group now.
     Reclaim(Choice<'a>),
-    /// A yield is in progress or imminent, so replacements stay gated.
+    /// Keep the replacements of deleted groups gated, because a reclaim is in progress or imminent.
     Wait { until: Timestamp },
-    /// No yield is possible, so all replacements are ungated.
+    /// Ungate the replacements of all deleted groups, because no further reclaim can help.
     Ungate {
-        /// The next end of a deadline or of a backoff.
+        /// When the next scheduling deadline or backoff ends.
         recheck_at: Option<Timestamp>,
     },
 }
 
-/// The group that yields.
+/// The group that lws deletes to reclaim its capacity.
 #[derive(Debug)]
 pub(super) struct Choice<'a> {
     pub set: &'a Lws,
     pub leader: &'a Pod,
-    /// The topology domain that its replacement avoids.
+    /// The topology domain that the group's replacement should avoid.
     pub domain: Option<&'a String>,
-    /// The name of a leader or set that the yield can help, if one is known. The scheduler decides
-    /// who gets the room.
+    /// The name of a leader or set that could use the freed capacity, if one is known. The
+    /// scheduler decides who actually gets the capacity.
     pub competitor: Option<&'a str>,
 }
 
-/// Decides the next step from stored objects alone, so a new manager continues the round.
+/// Decides whether to reclaim the capacity of a group, to wait, or to ungate the replacements. Uses
+/// only stored objects, so a restarted manager continues where the previous one stopped.
 pub(super) fn decide(snapshot: &CapacitySnapshot, now: Timestamp) -> ReclaimVerdict<'_> {
     let sets = &snapshot.pending_sets;
 
-    // One group yields at a time, because its room may be enough for all others. Test:
-    // `groups_yield_one_at_a_time_and_are_ungated_together`.
+    // Wait for the previous reclaim to finish, because the capacity that it frees may be enough for
+    // all other groups.
+    // Test: `groups_are_reclaimed_one_at_a_time_and_ungated_together`.
     if let Some(until) = reclaim_awaited_until(snapshot, now) {
         return ReclaimVerdict::Wait { until };
     }
 
-    // A group that cannot serve has nothing to gain from a deadline. Test:
-    // `revision_that_cannot_serve_yields_at_once_only_to_one_that_has_worked`.
+    // If a group cannot serve and another revision needs its capacity, reclaim that capacity
+    // without waiting for `schedulingDeadlineSeconds`.
+    // Test: `revision_that_cannot_serve_is_reclaimed_at_once_only_for_one_that_was_available`.
     if let Some(choice) = choose_non_serving_group(sets, now) {
-        // While the scheduler is binding pods, the waiting group may find room without a yield.
-        // Test: `revision_that_cannot_serve_yields_at_once_only_to_one_that_has_worked`.
+        // Wait while the scheduler is still binding pods, because the waiting group may get its
+        // nodes without a reclaim.
+        // Test: `revision_that_cannot_serve_is_reclaimed_at_once_only_for_one_that_was_available`.
         return match settle_ends(sets, now).into_iter().max() {
             Some(until) if until > now => ReclaimVerdict::Wait { until },
             _ => ReclaimVerdict::Reclaim(choice),
         };
     }
 
-    // Groups that start together reach their deadlines moments apart. The choice waits for the last
-    // of them, so that it does not depend on which deadline happened to come first. Test:
-    // `choice_waits_for_a_deadline_that_is_about_to_end`.
+    // Also consider the groups whose scheduling deadline ends within a few seconds. Groups that
+    // start together reach their deadlines moments apart, and the choice should not depend on that
+    // order.
+    // Test: `choice_waits_for_a_deadline_that_is_about_to_end`.
     let (competitors, later): (Vec<_>, Vec<_>) = partially_scheduled_groups(sets, now)
         .into_iter()
         .partition(|it| it.deadline <= after(now, settle_time(it.set)));
@@ -87,7 +95,8 @@ pub(super) fn decide(snapshot: &CapacitySnapshot, now: Timestamp) -> ReclaimVerd
         };
     };
 
-    // While the scheduler is binding pods, such as to new nodes, no yield may be needed at all.
+    // Wait until every competing group has reached its deadline. Also wait while the scheduler is
+    // binding pods, for example to new nodes, because no reclaim may be needed.
     // Test: `deadline_starts_with_the_first_binding_and_waits_for_the_scheduler`.
     let deadlines = competitors.iter().map(|group| group.deadline);
     match deadlines.chain(settle_ends(sets, now)).max() {
@@ -96,7 +105,8 @@ pub(super) fn decide(snapshot: &CapacitySnapshot, now: Timestamp) -> ReclaimVerd
     }
 }
 
-/// Returns the time until which an earlier yield is waited for, or `None` if all have finished.
+/// Returns until when to wait for deleted groups to leave their nodes, and for the scheduler to
+/// reuse those nodes. Returns `None` if there is nothing to wait for.
 // Test: `short_deadline_ends_the_wait_for_the_scheduler_only_once_it_has_bound_a_pod`.
 fn reclaim_awaited_until(snapshot: &CapacitySnapshot, now: Timestamp) -> Option<Timestamp> {
     let sets = &snapshot.pending_sets;
@@ -109,12 +119,13 @@ fn reclaim_awaited_until(snapshot: &CapacitySnapshot, now: Timestamp) -> Option<
                 continue;
             };
             match (stage, &group.vacated_time) {
-                // No group wants the room, so there is nothing to wait for. Test:
-                // `replacement_is_ungated_if_the_yield_is_stuck_or_pointless`.
+                // The nodes are free, but no group needs them, so do not wait for the scheduler.
+                // Test: `replacement_is_ungated_if_the_reclaim_is_stuck_or_pointless`.
                 (ReclaimStage::Vacated, _) if !is_capacity_wanted => {}
                 (ReclaimStage::Vacated, Some(vacated)) => {
-                    // A short deadline must not end the wait before the scheduler has retried a pod
-                    // that is in its backoff, or the replacement would get the room back.
+                    // Shorten the wait only if the scheduler has bound a pod since the reclaim.
+                    // Otherwise, the pending pods may still be in the scheduler's backoff, and the
+                    // deleted group's replacement would take the nodes back.
                     let is_capacity_used = last_binding > group.time.as_ref().map(|time| time.0);
                     let wait = if is_capacity_used {
                         settle_time(set)
@@ -123,7 +134,8 @@ fn reclaim_awaited_until(snapshot: &CapacitySnapshot, now: Timestamp) -> Option<
                     };
                     ends.push(after(vacated.0, wait).min(timeout));
                 }
-                // A watch event normally ends these waits.
+                // The group is still leaving its nodes. A watch event normally arrives before the
+                // timeout.
                 _ => ends.push(timeout),
             }
         }
@@ -131,26 +143,25 @@ fn reclaim_awaited_until(snapshot: &CapacitySnapshot, now: Timestamp) -> Option<
     ends.into_iter().filter(|end| *end > now).max()
 }
 
-/// Returns the last time at which a pod of a set that takes part was bound.
+/// Returns the last time at which a pod was bound to a node, in any set with a scheduling deadline.
 fn last_binding(snapshot: &CapacitySnapshot) -> Option<Timestamp> {
     snapshot
         .pending_sets
         .iter()
         .flat_map(|set| &set.pending)
-        .flat_map(|group| group.members().pods())
-        .filter_map(|pod| pod.conditions.scheduled_at())
+        .flat_map(|group| binding_times(group.members()))
         .chain(snapshot.last_completion)
         .chain(snapshot.last_start)
         .max()
 }
 
-/// Returns the time until which the round waits for a group that has taken freed room for its
-/// leader, and has yet to ask for more.
+/// Returns until when to keep the replacements gated because a leader has taken freed capacity, and
+/// its workers have yet to ask for nodes.
 ///
-/// With `startupPolicy: LeaderReady`, such a group becomes partial only once its leader is ready.
-/// If the round ended before that, the ungated leaders could take the room of every later yield
-/// too, and no group would ever be completed.
-// Tests: `leader_that_takes_the_freed_room_yields_in_the_same_round`,
+/// With `startupPolicy: LeaderReady`, the workers are created only once the leader is ready. If lws
+/// ungated the replacements before that, their leaders could take all the capacity that later
+/// reclaims free. No group would ever be fully scheduled.
+// Tests: `leader_that_takes_the_freed_nodes_is_reclaimed_in_the_same_round`,
 // `round_waits_for_a_starting_leader_only_while_that_can_help`.
 fn start_awaited_until(snapshot: &CapacitySnapshot, now: Timestamp) -> Option<Timestamp> {
     let sets = &snapshot.pending_sets;
@@ -163,7 +174,7 @@ fn start_awaited_until(snapshot: &CapacitySnapshot, now: Timestamp) -> Option<Ti
         .max()
 }
 
-/// Returns the time of the first yield of the current round, or `None` if no round is open.
+/// Returns the time of the earliest reclaim whose replacement is still gated, if there is one.
 fn round_start(sets: &[PendingSet], now: Timestamp) -> Option<Timestamp> {
     sets.iter()
         .flat_map(|set| set.in_round(now))
@@ -171,37 +182,38 @@ fn round_start(sets: &[PendingSet], now: Timestamp) -> Option<Timestamp> {
         .min()
 }
 
-/// Returns whether anything may wait for freed room. That includes a leader that a quota rejects,
-/// and the workload of another team, whose nodes a spare may have taken.
+/// Returns whether any pod may be waiting for freed capacity. That includes a leader that a quota
+/// rejects. It also includes unknown workloads, whose nodes the surge group of an eviction may have
+/// taken.
 fn is_capacity_wanted(sets: &[PendingSet]) -> bool {
     sets.iter()
         .any(|set| !set.pending.is_empty() || set.lws.exceeds_quota() || set.has_eviction_surge)
 }
 
-/// Returns, for each recent binding of a pod in a pending group, when the scheduler has had time
-/// for the rest of that group.
+/// Returns, for each bound pod of a pending group, the time of its binding plus the time that the
+/// scheduler gets to bind the rest of the group. The times can be in the past.
 fn settle_ends(sets: &[PendingSet], now: Timestamp) -> Vec<Timestamp> {
     let mut times = Vec::new();
     for set in sets {
-        let pods = set.pending.iter().flat_map(|group| group.members().pods());
-        let bindings = pods.filter_map(|pod| pod.conditions.scheduled_at());
-        // A time far in the future would stop all yields. Test:
-        // `binding_in_the_future_delays_no_yield`.
+        let groups = set.pending.iter().map(PendingGroup::members);
+        let bindings = groups.flat_map(binding_times);
+        // Ignore a binding time far in the future, because it would block all reclaims.
+        // Test: `binding_in_the_future_delays_no_reclaim`.
         let plausible = bindings.filter(|time| *time <= after(now, SETTLE_TIME));
         times.extend(plausible.map(|time| after(time, settle_time(set))));
     }
     times
 }
 
-/// A partial group of a set that takes part in yielding.
+/// A partially scheduled group, which competes with other groups for nodes or quota.
 struct Competitor<'a> {
     set: &'a PendingSet,
     group: &'a PendingGroup,
-    /// The time from which the group competes.
+    /// When the group's `schedulingDeadlineSeconds` ends.
     deadline: Timestamp,
-    /// See [`can_reclaim`].
+    /// Whether the group's set allows another reclaim now. False during a backoff, for example.
     can_reclaim: bool,
-    /// The devices that its pods request.
+    /// The devices, such as GPUs, that the group's pods request.
     devices: Amounts,
 }
 
@@ -210,18 +222,19 @@ struct Competitor<'a> {
 enum Resource<'a> {
     /// A kind of device, such as `nvidia.com/gpu`.
     Device(&'a str),
-    /// Room for the pods of one [`top_level_owner`] that request no device.
+    /// The pods of one LeaderWorkerSet or DisaggregatedSet that request no device. Each counts as
+    /// 1.
     PodsOf(&'a Uid),
-    /// Any pods, which a quota can limit by their number or by what each requests.
+    /// Pods of any set. Each counts as 1, because a quota can limit their number or their requests.
     Pods,
 }
 
-/// The room that groups compete in.
+/// The capacity that groups compete for: either nodes or quota.
 #[derive(Clone, Copy)]
-enum Contended<'a> {
-    /// The nodes for which some groups wait.
+enum ScarceCapacity<'a> {
+    /// The nodes that the pending groups of one set could use.
     Nodes(&'a CapacityDemand),
-    /// The quotas of the namespace.
+    /// The ResourceQuotas of the namespace.
     Quota,
 }
 
@@ -235,35 +248,37 @@ impl<'a> Competitor<'a> {
         }
     }
 
-    /// Returns what the group occupies of `capacity`, and what it lacks there, by resource.
-    fn shares(&self, capacity: Contended<'_>) -> Vec<(Resource<'_>, Share)> {
+    /// Returns, for each resource, how much of `capacity` the group occupies and how much it lacks.
+    fn shares(&self, capacity: ScarceCapacity<'_>) -> Vec<(Resource<'_>, Share)> {
         let devices = self.devices.iter();
         let mut amounts = Vec::from_iter(devices.map(|(name, it)| (Resource::Device(name), *it)));
         match capacity {
-            Contended::Nodes(_) if !self.competes_for_nodes() => return Vec::new(),
-            Contended::Nodes(_) if amounts.is_empty() => {
+            ScarceCapacity::Nodes(_) if !self.competes_for_nodes() => return Vec::new(),
+            ScarceCapacity::Nodes(_) if amounts.is_empty() => {
                 amounts.push((Resource::PodsOf(top_level_owner(&self.set.lws)), [1, 1]));
             }
-            Contended::Nodes(_) => {}
-            Contended::Quota => amounts.push((Resource::Pods, [1, 1])),
+            ScarceCapacity::Nodes(_) => {}
+            ScarceCapacity::Quota => amounts.push((Resource::Pods, [1, 1])),
         }
         let shares = amounts.into_iter();
         Vec::from_iter(shares.map(|(resource, amounts)| (resource, self.share(amounts, capacity))))
     }
 
-    /// A group competes by the nodes that it holds, even if its other pods could not use them.
-    // Test: `group_yields_a_wanted_node_although_its_workers_select_others`.
-    fn share(&self, amounts: [u64; 2], capacity: Contended<'_>) -> Share {
+    /// Returns how much of one resource the group occupies and lacks. `amounts` are the requests of
+    /// a leader and of a worker. A pod on a wanted node counts even if the group's other pods could
+    /// not run there.
+    // Test: `group_on_a_wanted_node_is_reclaimed_although_its_workers_select_others`.
+    fn share(&self, amounts: [u64; 2], capacity: ScarceCapacity<'_>) -> Share {
         let (group, shortage) = (self.group, &self.group.shortage);
         let (share, is_lacking) = match capacity {
-            Contended::Nodes(wanted) => (
+            ScarceCapacity::Nodes(wanted) => (
                 Share {
                     occupied: group.share(amounts, |it| wanted.has_node_of(it)).occupied,
                     missing: group.share(amounts, Pod::is_bound).missing,
                 },
                 shortage.lacks(Lack::Nodes) && self.set.wanted.competes_with(wanted),
             ),
-            Contended::Quota => (
+            ScarceCapacity::Quota => (
                 group.share(amounts, |pod| !pod.lacks_claim()),
                 shortage.lacks(Lack::Quota),
             ),
@@ -274,10 +289,13 @@ impl<'a> Competitor<'a> {
         }
     }
 
-    /// No pod of another group can enter an exclusive group's domain, so a yield of another group
-    /// frees nothing that it could use.
-    // Tests: `gang_yields_only_for_quota`,
-    // `exclusive_group_waits_for_its_backoff_and_makes_no_other_group_yield`.
+    /// Returns whether the group competes with other groups for nodes. Two kinds of group do not:
+    ///
+    /// - A group with exclusive placement, because no other group can have pods in its topology
+    ///   domain.
+    /// - A gang, because the gang scheduler controls its placement.
+    // Tests: `gang_is_reclaimed_only_for_quota`,
+    // `exclusive_group_waits_for_its_backoff_and_causes_no_other_reclaim`.
     fn competes_for_nodes(&self) -> bool {
         let members = self.group.members();
         let is_exclusive = self.group.domain.is_some()
@@ -285,8 +303,8 @@ impl<'a> Competitor<'a> {
         !is_exclusive && !members.is_gang(&self.set.lws)
     }
 
-    /// Returns whether the group is a spare. With Hash identity, any group beyond the desired
-    /// number is one.
+    /// Returns whether this pending group is the surge group of an eviction. With Hash identity, any
+    /// group counts that is still pending once `spec.replicas` groups are scheduled.
     fn is_surge_group(&self) -> bool {
         let (lws, members) = (&self.set.lws, self.group.members());
         let is_added = lws.spec.group_identity() == GroupIdentity::Hash
@@ -320,27 +338,29 @@ fn partially_scheduled_groups(sets: &[PendingSet], now: Timestamp) -> Vec<Compet
     competitors
 }
 
-/// Returns false if the set is in backoff or has too many gated replacements.
+/// Returns whether lws may reclaim another group of `set`: the set is not in a backoff, and
+/// `status.reclaims.groups` is not full.
 // Tests: `rounds_that_help_nobody_back_off_exponentially`,
-// `no_group_yields_if_the_status_has_no_room_to_record_it`.
+// `no_group_is_reclaimed_if_the_status_list_is_full`.
 fn can_reclaim(set: &PendingSet, now: Timestamp) -> bool {
     reclaims::backoff_end(&set.lws, now).is_none()
         && set.in_round(now).count() < MAX_RECLAIMED_GROUPS
 }
 
-/// A group that could not be deleted in time is not chosen again in the same round.
-// Test: `replacement_is_ungated_if_the_yield_is_stuck_or_pointless`.
+/// Returns whether `status.reclaims` already lists the group of `leader`. A listed group is not
+/// chosen again, even if its deletion has timed out.
+// Test: `replacement_is_ungated_if_the_reclaim_is_stuck_or_pointless`.
 fn is_listed(set: &PendingSet, leader: &Pod, now: Timestamp) -> bool {
     set.in_round(now)
-        .any(|(reclaimed, _)| reclaims::is_about(reclaimed, &leader.meta))
+        .any(|(reclaimed, _)| reclaims::names_leader(reclaimed, &leader.meta))
 }
 
-/// Chooses a group that [gives way](PendingSet::reclaimable).
+/// Chooses a group that cannot serve and occupies capacity that another revision needs.
 fn choose_non_serving_group(sets: &[PendingSet], now: Timestamp) -> Option<Choice<'_>> {
     for set in sets {
-        for (group, waiting) in &set.reclaimable {
-            let may_go = can_reclaim(set, now) || may_have_new_capacity(set, group);
-            if may_go && !is_listed(set, &group.leader, now) {
+        for (group, waiting) in &set.non_serving {
+            let may_reclaim = can_reclaim(set, now) || may_have_new_capacity(set, group);
+            if may_reclaim && !is_listed(set, &group.leader, now) {
                 return Some(Choice {
                     set: &set.lws,
                     leader: &group.leader,
@@ -353,55 +373,66 @@ fn choose_non_serving_group(sets: &[PendingSet], now: Timestamp) -> Option<Choic
     None
 }
 
-/// Returns whether a group may have a node that no earlier round has offered. The backoff does not
-/// apply then, because it is for nodes that were offered in vain.
-// Test: `mistyped_surge_gives_up_room_that_appears_later`.
+/// Returns whether `group` may occupy a node that no earlier reclaim has freed. The set's backoff
+/// does not apply then, because it only prevents freeing the same nodes in vain again.
+// Test: `mistyped_surge_releases_capacity_that_appears_later`.
 fn may_have_new_capacity(set: &PendingSet, group: &Members) -> bool {
     let Some(status) = reclaims::read(&set.lws).filter(|status| status.groups.is_empty()) else {
         return false;
     };
-    let Some(released) = &status.round_end_time else {
+    let Some(round_end) = &status.round_end_time else {
         return false;
     };
-    // A node that became free just after a round looks like one that was offered, so one more round
-    // is tried. Test: `group_that_cannot_serve_backs_off_only_after_two_rounds`.
-    let mut bindings = group.pods().filter_map(|pod| pod.conditions.scheduled_at());
-    status.unsuccessful_rounds == 1 || bindings.any(|time| time > after(released.0, SETTLE_TIME))
+    // Always retry after the first unsuccessful round of reclaims. A node that became free just
+    // after that round cannot be told from a node that the round freed.
+    // Test: `group_that_cannot_serve_backs_off_only_after_two_rounds`.
+    let mut bindings = binding_times(group);
+    status.unsuccessful_rounds == 1 || bindings.any(|time| time > after(round_end.0, SETTLE_TIME))
 }
 
-/// Returns when a group has been partial for `schedulingDeadlineSeconds`.
+/// Returns when the `schedulingDeadlineSeconds` of a partially scheduled group ends.
 ///
-/// During a round, the time that a group waited without any node counts too. If it takes part of
-/// the freed room, the gated replacements would otherwise wait for another whole deadline.
+/// During a round (a series of reclaims that began at `round_start`), the time that the group
+/// waited without any node counts too. Otherwise, the gated replacements would wait for another
+/// whole deadline whenever a group takes part of the freed capacity.
 fn deadline(
     set: &PendingSet,
     group: &PendingGroup,
     round_start: Option<Timestamp>,
 ) -> Option<Timestamp> {
-    let (leader, members) = (&group.members().leader, group.members());
-    let shortage = &group.shortage;
+    let (leader, shortage) = (&group.members().leader, &group.shortage);
     let lacking_since = shortage.unschedulable_since.or(shortage.over_quota_since)?;
     let start = match round_start {
-        None => {
-            // Outside a round, the deadline starts no earlier than the first binding, because a
-            // group without any node is not partial. Test:
-            // `deadline_starts_with_the_first_binding_and_waits_for_the_scheduler`.
-            let bindings = members.pods().filter_map(|it| it.conditions.scheduled_at());
-            bindings.min().unwrap_or(lacking_since).max(lacking_since)
-        }
-        // A leader that was bound during the round has waited since its creation, or since a quota
-        // first rejected it. Its conditions no longer show that, and its workers may be new. Tests:
-        // `leader_that_takes_the_freed_room_yields_in_the_same_round`,
-        // `rejected_leader_that_takes_the_freed_quota_yields_in_the_same_round`.
+        None => partially_scheduled_since(group.members(), lacking_since),
         Some(round_start) if leader.conditions.scheduled_at() >= Some(round_start) => {
-            let created = leader.meta.creation_timestamp.unwrap_or(lacking_since);
-            created.min(set.lws.over_quota_since().unwrap_or(created))
+            leader_requested_at(leader, &set.lws, lacking_since)
         }
-        // A late first binding does not postpone the deadline, or the round could end without this
-        // group. Test: `deadline_includes_the_time_without_a_node_during_a_round`.
+        // During a series of reclaims, start the deadline when the group first lacked capacity. If
+        // it started at a late first binding, the series could end without this group.
+        // Test: `deadline_includes_the_time_without_a_node_during_a_round`.
         Some(_) => lacking_since,
     };
     Some(after(start, reclaims::deadline(&set.lws)?))
+}
+
+/// Returns since when `group` has both had a bound pod and lacked capacity for another pod.
+// Test: `deadline_starts_with_the_first_binding_and_waits_for_the_scheduler`.
+fn partially_scheduled_since(group: &Members, lacking_since: Timestamp) -> Timestamp {
+    let first_binding = binding_times(group).min();
+    first_binding.map_or(lacking_since, |time| time.max(lacking_since))
+}
+
+/// Returns when a leader that is now bound began to wait for capacity: at its creation, or when a
+/// quota first rejected it. Its conditions no longer show that wait, and its workers may be new.
+// Tests: `leader_that_takes_the_freed_nodes_is_reclaimed_in_the_same_round`,
+// `rejected_leader_that_takes_the_freed_quota_is_reclaimed_in_the_same_round`.
+fn leader_requested_at(leader: &Pod, lws: &Lws, lacking_since: Timestamp) -> Timestamp {
+    let created = leader.meta.creation_timestamp.unwrap_or(lacking_since);
+    created.min(lws.over_quota_since().unwrap_or(created))
+}
+
+fn binding_times(group: &Members) -> impl Iterator<Item = Timestamp> {
+    group.pods().filter_map(|pod| pod.conditions.scheduled_at())
 }
 
 /// Returns the UID of the DisaggregatedSet that controls `lws`, or else its own.
@@ -412,9 +443,10 @@ fn top_level_owner(lws: &Lws) -> &Uid {
     }
 }
 
-/// Chooses a group that holds part of a quota, while another set gets none of it. That set has no
-/// partial group with which it could compete. A set that has just yielded does not count.
-// Test: `group_yields_to_another_set_that_gets_no_quota_at_all`.
+/// Chooses a group that uses part of a ResourceQuota, if that quota rejects the leaders of another
+/// set. The other set needs this rule because it has no partially scheduled group to compete with.
+/// A set whose own group was just reclaimed is ignored.
+// Test: `group_is_reclaimed_for_another_set_that_gets_no_quota_at_all`.
 fn choose_for_rejected_set<'a>(
     competitors: &[Competitor<'a>],
     sets: &'a [PendingSet],
@@ -435,13 +467,14 @@ fn choose_for_rejected_set<'a>(
     })
 }
 
-/// Chooses a group that yields even without a known competitor:
+/// Chooses a group to reclaim although no other group is known to need its capacity:
 ///
-/// - A group that is tied to a topology domain, because its leader was placed without regard to the
-///   workers.
-/// - A spare, because it may have taken the room of any workload that has restarted meanwhile.
-// Tests:
-// `exclusive_group_yields_alone_and_tries_each_domain_in_sequence`, `partial_spare_yields_without_a_known_competitor`.
+/// - A group that must fit into one topology domain. The scheduler chose the domain for the leader,
+///   without regard to the workers.
+/// - The surge group of an eviction. It may have taken the nodes of any workload that restarted
+///   meanwhile.
+// Tests: `exclusive_group_is_reclaimed_without_a_competitor_and_tries_each_domain`,
+// `partially_scheduled_surge_group_is_reclaimed_without_a_known_competitor`.
 fn choose_alone<'a>(competitors: &[Competitor<'a>]) -> Option<Choice<'a>> {
     let chosen = competitors
         .iter()
@@ -450,15 +483,15 @@ fn choose_alone<'a>(competitors: &[Competitor<'a>]) -> Option<Choice<'a>> {
     Some(chosen.reclaim_for(None))
 }
 
-/// Chooses a group that yields to a competitor. It uses the first room and resource of which the
-/// partial groups together occupy enough to complete one of them.
+/// Chooses a group to reclaim so that another group can be fully scheduled. Tries nodes first and
+/// quota last, one resource at a time, and returns the first choice.
 fn choose_for_competitor<'a>(competitors: &[Competitor<'a>]) -> Option<Choice<'a>> {
     let mut wanted = Vec::from_iter(competitors.iter().map(|it| &it.set.wanted));
     wanted.dedup();
     let mut capacities = wanted
         .into_iter()
-        .map(Contended::Nodes)
-        .chain([Contended::Quota]);
+        .map(ScarceCapacity::Nodes)
+        .chain([ScarceCapacity::Quota]);
     capacities.find_map(|capacity| {
         let mut by_resource: BTreeMap<Resource<'_>, Vec<GroupShare<'_, 'a>>> = BTreeMap::new();
         for competitor in competitors {
@@ -471,7 +504,6 @@ fn choose_for_competitor<'a>(competitors: &[Competitor<'a>]) -> Option<Choice<'a
     })
 }
 
-/// The amount of one resource that one competitor occupies and lacks.
 #[derive(Clone, Copy)]
 struct GroupShare<'c, 'a> {
     competitor: &'c Competitor<'a>,
@@ -483,7 +515,7 @@ impl<'a> GroupShare<'_, 'a> {
         &self.competitor.group.members().leader
     }
 
-    /// Returns the amount that a yield would free.
+    /// Returns the amount that deleting the group would free, or 0 if it may not be deleted now.
     fn freeable(&self) -> u64 {
         if self.competitor.can_reclaim {
             self.share.occupied
@@ -492,8 +524,8 @@ impl<'a> GroupShare<'_, 'a> {
         }
     }
 
-    /// Orders groups by the cost of deleting them. Of equal groups the younger one costs less,
-    /// because it has pulled less of its images.
+    /// Returns a sort key for the cost of deleting the group. A group costs less if it occupies
+    /// less. Among equals, the younger group costs less, because it has pulled less of its images.
     fn cost(&self) -> impl Ord + use<'a> {
         let leader = self.leader();
         let age = Reverse((leader.meta.creation_timestamp, leader.key()));
@@ -501,45 +533,58 @@ impl<'a> GroupShare<'_, 'a> {
     }
 }
 
-/// Chooses the group that occupies least, among those without which another can be completed.
+/// Chooses a group to reclaim among the groups that compete for one resource. Returns `None` unless
+/// reclaims could free enough to fully schedule another group.
 ///
-/// For example, four groups of 3 pods occupy 2, 2, 1 and 1 nodes. One of the last two yields. If
-/// its node completes the first group, the two that remain occupy 2 and 1, and the last yields too.
-// Test: `yield_must_be_able_to_complete_another_group`.
+/// Takes the first group of [`reclaim_order`] that leaves such a group. With Ordinal identity, it
+/// takes the highest index of that group's set instead, which may occupy more.
+///
+/// For example, four Hash groups of 3 pods occupy 2, 2, 1 and 1 nodes. A group with 1 node is
+/// reclaimed, so that a group with 2 nodes can get its third.
+// Test: `reclaim_must_be_able_to_complete_another_group`.
 fn choose<'a>(shares: &[GroupShare<'_, 'a>]) -> Option<Choice<'a>> {
-    let freeable = shares
-        .iter()
-        .map(GroupShare::freeable)
-        .fold(0, u64::saturating_add);
+    let (completable, candidates) = (completable_leaders(shares), reclaim_order(shares));
+    candidates.iter().find_map(|cheapest| {
+        let candidate = highest_index(cheapest, &candidates);
+        let own = &candidate.leader().meta.uid;
+        let helped = completable.iter().find(|it| it.meta.uid != *own)?;
+        Some(candidate.competitor.reclaim_for(Some(&helped.key().name)))
+    })
+}
+
+/// Returns the leaders of the groups that would get all that they lack if the other groups were
+/// deleted. The group that lacks the least comes first.
+fn completable_leaders<'a>(shares: &[GroupShare<'_, 'a>]) -> Vec<&'a Pod> {
+    let amounts = shares.iter().map(GroupShare::freeable);
+    let freeable = amounts.fold(0, u64::saturating_add);
     let mut completable: Vec<_> = shares
         .iter()
         .filter(|it| (1..=freeable.saturating_sub(it.freeable())).contains(&it.share.missing))
         .collect();
     completable.sort_by_key(|it| it.share.missing);
+    completable.into_iter().map(GroupShare::leader).collect()
+}
+
+/// Returns the groups whose deletion would free some of the resource, cheapest first. The groups
+/// that a DisaggregatedSet needs most come last, whatever their cost.
+fn reclaim_order<'s, 'c, 'a>(shares: &'s [GroupShare<'c, 'a>]) -> Vec<&'s GroupShare<'c, 'a>> {
     let reclaimed_last = reclaimed_last(shares);
     let mut candidates: Vec<_> = shares.iter().filter(|it| it.freeable() > 0).collect();
     candidates.sort_by_key(|it| (reclaimed_last.contains(&it.leader().meta.uid), it.cost()));
-    candidates.iter().find_map(|cheapest| {
-        let candidate = highest_index(cheapest, &candidates);
-        let mut leaders = completable.iter().map(|it| it.leader());
-        let competitor = leaders.find(|leader| leader.meta.uid != candidate.leader().meta.uid)?;
-        let name = &competitor.key().name;
-        Some(candidate.competitor.reclaim_for(Some(name)))
-    })
+    candidates
 }
 
-/// Returns the candidate with the highest index in the set of `candidate`, or `candidate` with Hash
-/// identity.
-///
-/// A scale-down removes the highest indexes, so the groups that serve should be the lowest.
-// Test: `highest_partial_index_yields_if_another_can_be_completed`.
+/// With Ordinal identity, returns the candidate that has the highest index in the same set as
+/// `candidate`. A scale-down removes the highest indexes, so the lowest indexes should get the
+/// nodes. With Hash identity, returns `candidate`.
+// Test: `highest_partially_scheduled_index_is_reclaimed_if_another_can_be_completed`.
 fn highest_index<'s, 'c, 'a>(
     candidate: &'s GroupShare<'c, 'a>,
     candidates: &[&'s GroupShare<'c, 'a>],
 ) -> &'s GroupShare<'c, 'a> {
     let set = &candidate.competitor.set.lws;
-    // A ReplicaSet does not scale down by index, so nothing is gained by deleting a group that
-    // occupies more. Test: `group_that_occupies_least_yields_with_hash_identity`.
+    // A ReplicaSet does not scale down by index, so keep the candidate that is cheapest to delete.
+    // Test: `group_that_occupies_least_is_reclaimed_with_hash_identity`.
     if set.spec.group_identity() == GroupIdentity::Hash {
         return candidate;
     }
@@ -550,21 +595,22 @@ fn highest_index<'s, 'c, 'a>(
         .unwrap_or(&candidate)
 }
 
-/// How much a DisaggregatedSet needs a partial group. The set can serve only if every role has a
-/// placed group.
+/// How much a DisaggregatedSet needs a partially scheduled group, from least to most. The set can
+/// serve only if every role has a fully scheduled group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Need {
-    /// The role has a placed group, or the set is not part of a DisaggregatedSet.
+    /// The group's role has a fully scheduled group, or there is no DisaggregatedSet.
     Extra,
-    /// The role has no placed group, but another of its groups is closer to being placed.
+    /// The group's role has no fully scheduled group, but another of its groups occupies more.
     Fallback,
-    /// The role has no placed group, and this group is the closest to being placed.
+    /// The group's role has no fully scheduled group, and this group occupies the most in that
+    /// role.
     First,
 }
 
-/// Returns the leaders of the groups that yield last, because their DisaggregatedSet can give up
-/// one that it needs less.
-// Test: `role_without_a_placed_group_yields_last`.
+/// Returns the leaders of the groups to reclaim last, because their DisaggregatedSet has another
+/// candidate that it needs less.
+// Test: `role_without_a_scheduled_group_is_reclaimed_last`.
 fn reclaimed_last<'a>(shares: &[GroupShare<'_, 'a>]) -> BTreeSet<&'a Uid> {
     let mut most_advanced: BTreeMap<&Uid, &GroupShare<'_, 'a>> = BTreeMap::new();
     for group in shares
@@ -601,7 +647,8 @@ fn reclaimed_last<'a>(shares: &[GroupShare<'_, 'a>]) -> BTreeSet<&'a Uid> {
     leaders
 }
 
-/// Returns [`SETTLE_TIME`], or the deadline of `set` if that is shorter.
+/// Returns how long to wait for the scheduler: [`SETTLE_TIME`], or the set's
+/// `schedulingDeadlineSeconds` if that is shorter.
 fn settle_time(set: &PendingSet) -> Duration {
     reclaims::deadline(&set.lws).map_or(SETTLE_TIME, |deadline| deadline.min(SETTLE_TIME))
 }

@@ -14,20 +14,21 @@ use crate::plan::events::{Action, Event};
 use crate::plan::{Intent, OnAlreadyExists, Plan, Reason, Requirement, Step};
 use crate::resources;
 
-/// The interval at which a deletion is tried again. The pod that prevented it may not be watched.
+/// How often to retry the deletion of a ComputeDomain. The pod that prevents the deletion may not
+/// be watched, so no event would trigger a retry.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(30);
 
 /// A ComputeDomain that exists or is needed, and what refers to it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DomainSnapshot {
     key: ObjectKey,
-    /// The object of that name, regardless of its owner.
+    /// The ComputeDomain with this name, regardless of its owner.
     stored: Option<Arc<ComputeDomain>>,
-    /// The set that needs the domain, if it is missing.
+    /// The set that needs the ComputeDomain. `None` if the domain already exists.
     demand: Option<Demand>,
-    /// Whether a pod in any state, or the template of a child, refers to the domain.
+    /// Whether any pod, or the template of a DisaggregatedSet's child, refers to the domain.
     is_referenced: bool,
-    /// Whether one of those pods is on a node and has not ended.
+    /// Whether a pod that refers to the domain is bound to a node and has not terminated.
     has_running_pod: bool,
 }
 
@@ -40,7 +41,7 @@ enum Demand {
     },
     Slice {
         child: Arc<Lws>,
-        /// A leader that waits for the domain, which the event of a failure names.
+        /// A leader pod that waits for the domain. If the creation fails, the event refers to it.
         leader: Option<Arc<Pod>>,
     },
 }
@@ -55,7 +56,8 @@ enum DomainVerdict<'a> {
 }
 
 impl DomainSnapshot {
-    /// Returns `None` unless a domain with this key exists or has to be created.
+    /// Takes a snapshot of the ComputeDomain `key`. Returns `None` if the domain neither exists nor
+    /// has to be created.
     pub(crate) fn observe(key: &ObjectKey, cache: &Cache) -> Option<Self> {
         if !cache.has_listed_compute_domains() {
             return None;
@@ -85,15 +87,18 @@ impl DomainSnapshot {
             };
         };
         if domain.meta.is_terminating() {
-            // Pods without a node wait for a new domain of this name, so waiting for them would
-            // never end. Test: `deleted_domain_is_finalized_once_no_pod_runs_in_it`.
+            // Remove the finalizer once no pod runs in the domain. Do not wait for unscheduled
+            // pods, because they in turn wait for the domain to be recreated.
+            // Test: `deleted_domain_is_finalized_once_no_pod_runs_in_it`.
             if domain.meta.has_finalizer(COMPUTE_DOMAIN_FINALIZER) && !self.has_running_pod {
                 return DomainVerdict::Finalize(domain);
             }
             return DomainVerdict::Keep;
         }
-        // Terminating pods still use the domain, so it outlives its set. Tests:
-        // `foreign_domain_is_never_changed`, `domain_outlives_its_set_until_the_last_pod_is_gone`.
+        // Delete a domain that lws created only once nothing refers to it. Terminating pods still
+        // use the domain, so it can outlive its set.
+        // Tests: `foreign_domain_is_never_changed`,
+        // `domain_outlives_its_set_until_the_last_pod_is_gone`.
         if domain.is_managed() && !self.is_referenced {
             return DomainVerdict::Delete(domain);
         }
@@ -107,10 +112,10 @@ impl DomainSnapshot {
             DomainVerdict::Keep => {}
             DomainVerdict::Create(demand) => plan.steps.push(create(&self.key, demand)),
             DomainVerdict::Delete(domain) => {
-                // The driver disconnects the pods as soon as the deletion starts, whatever the
-                // finalizers. So the API server is asked for pods too: the cache may lack a new pod
-                // of the set, and it holds no pods of other workloads. Test:
-                // `domain_is_kept_if_the_api_server_has_a_pod_that_the_cache_lacks`.
+                // Before the deletion, ask the API server whether any pod uses the domain. The
+                // cache may lack a new pod, and has no pods of other workloads. A mistake is
+                // costly: the driver disconnects the pods as soon as the deletion starts.
+                // Test: `domain_is_kept_if_the_api_server_has_a_pod_that_the_cache_lacks`.
                 let target = Target::of(Kind::ComputeDomain, &domain.meta);
                 for intent in [
                     Intent::verify(target.clone(), Requirement::NoPodInDomain),

@@ -25,7 +25,8 @@ const SUB_ROLE_ANNOTATIONS: [&str; 4] = [
 pub struct DsChild {
     /// The LeaderWorkerSet, whose labels name the role and the revision.
     pub lws: Arc<Lws>,
-    /// The index from the slice label. It is not below `spec.slices` if the slice was removed.
+    /// The index from the slice label. An index at or above `spec.slices` means that the slice was
+    /// removed.
     pub slice: u32,
 }
 
@@ -34,7 +35,8 @@ impl DsChild {
     pub fn from_lws(lws: &Arc<Lws>) -> Option<Self> {
         let label = lws.meta.label(ds_label::SLICE);
         let slice: u32 = label.parse().ok()?;
-        // The slice is part of the child's name, so `01` must not pass for `1`.
+        // Reject non-canonical labels such as `01`, because the label must match the index in the
+        // child's name.
         if slice.to_string() != label {
             return None;
         }
@@ -49,7 +51,7 @@ impl DsChild {
         &self.lws.key().name
     }
 
-    /// Returns the value of the `app` label that a controller has generated for this child of `ds`.
+    /// Returns the default value of the `app` label for this child of the DisaggregatedSet `ds`.
     pub(super) fn default_app(&self, ds: &str) -> String {
         if self.lws.predates_slices() {
             return format!("{ds}-{}", self.role());
@@ -72,8 +74,8 @@ impl DsChild {
         self.lws.meta.label(ds_label::REVISION)
     }
 
-    /// Returns the hash of the roles that the child was created or adopted for. A child created by
-    /// upstream (the Go controller) has none until this controller adopts it.
+    /// Returns the `content-hash` annotation: the hash of the roles that this child runs. A child
+    /// that upstream (the Go controller) created has none until it is adopted.
     pub fn content_hash(&self) -> Option<&str> {
         state::content_hash(&self.lws.meta)
     }
@@ -87,13 +89,14 @@ impl DsChild {
     pub fn available_replicas(&self) -> i32 {
         match self.lws.spec.min_ready_seconds {
             Some(1..) => self.lws.status.available_replicas,
-            // A status that upstream wrote has no `availableReplicas`.
+            // Without `minReadySeconds`, use `readyReplicas`, because the upstream Go controller
+            // does not write `availableReplicas`.
             _ => self.lws.status.ready_replicas,
         }
     }
 
-    /// Returns the recorded [baseline](super::planner::ReplicaCounts::baseline), or `None` if the
-    /// `initial-replicas` annotation is missing or invalid.
+    /// Returns the child's full size from its `initial-replicas` annotation, or `None` if that is
+    /// missing or invalid.
     pub fn initial_replicas(&self) -> Option<u32> {
         state::initial_replicas(&self.lws.meta)
     }
@@ -121,7 +124,7 @@ impl DsChild {
 pub struct DsChildren {
     /// Children with a valid slice label, sorted by name.
     pub list: Vec<DsChild>,
-    /// Names of the others, whose slice label was removed or edited. They are ignored.
+    /// Names of the children whose slice label is missing or invalid. The controller ignores them.
     pub without_slice: Vec<Arc<str>>,
 }
 
@@ -143,8 +146,8 @@ impl DsChildren {
         self.list.iter().filter(move |child| child.slice == slice)
     }
 
-    /// Returns the indexes below `desired` of all slices that have children, and of up to
-    /// `BATCH_SIZE` slices that have none yet.
+    /// Returns the indexes of the slices to reconcile, all below `desired`: every slice that has
+    /// children, and up to `BATCH_SIZE` empty ones.
     pub(super) fn slices_to_reconcile(&self, desired: u32) -> BTreeSet<u32> {
         let existing: BTreeSet<u32> = self
             .list

@@ -1,9 +1,9 @@
 //! Enforces the retention policy for PersistentVolumeClaims that outlive their LeaderWorkerSet.
 //!
-//! In a role's policy, `whenDeleted` means the deletion of the DisaggregatedSet, and `whenScaled`
-//! includes the removal of a slice. The LeaderWorkerSet controller therefore makes the
-//! DisaggregatedSet the owner of a child's claims, and labels them so that they can be found here
-//! after a rollout or the removal of a slice has deleted the child.
+//! In a role's policy, `whenDeleted` refers to the deletion of the DisaggregatedSet, and
+//! `whenScaled` includes the removal of a slice. The LeaderWorkerSet controller therefore makes the
+//! DisaggregatedSet the owner of a child's claims. It also labels them, so that this module finds
+//! them after the child is deleted.
 //!
 //! A rollout keeps the claims of an old revision for a rollback, unless both rules are `Delete`.
 
@@ -19,21 +19,23 @@ use crate::model::{Ds, Kind, VolumeClaim, state};
 use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::{Intent, OnError, Purpose, Reason, Step};
 
-/// The observed claims of a DisaggregatedSet.
+/// The PersistentVolumeClaims of a DisaggregatedSet, as seen in the cache.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct DsClaims {
     /// Claims whose LeaderWorkerSet no longer exists.
     retained: Vec<Arc<VolumeClaim>>,
     /// Children that still own a claim, directly or through a StatefulSet.
     owners: BTreeSet<Arc<str>>,
-    /// By child, the claims that are deleted once a finished rollout has replaced that child.
+    /// The claims to delete once a completed rollout has replaced their LeaderWorkerSet, by its
+    /// name.
     deleted_after_rollout: BTreeMap<Arc<str>, Vec<Arc<VolumeClaim>>>,
 }
 
 impl DsClaims {
     pub(super) fn observe(ds: &Ds, children: &DsChildren, cache: &Cache) -> Self {
-        // While its child exists, a claim is left to the LeaderWorkerSet controller. Anyone can set
-        // a label, so the name must also be that of a claim template.
+        // Handle only claims whose LeaderWorkerSet is gone, because its controller handles the
+        // others. Also require that the name matches a claim template, because anyone can set a
+        // label.
         // Tests: `claim_is_left_to_its_child_while_the_child_exists`,
         // `retained_claim_is_deleted_or_orphaned_according_to_the_policy_of_its_role`.
         let retained = cache.disaggregated_claims(ds.key()).filter(|claim| {
@@ -64,8 +66,8 @@ impl DsClaims {
         claims.map_or(&[], Vec::as_slice)
     }
 
-    /// Returns whether the garbage collector would delete a claim with `child`. This is the case
-    /// after an upgrade or an adoption, until the LeaderWorkerSet controller has changed the
+    /// Returns whether deleting `child` would make the garbage collector delete a claim. That can
+    /// happen after an upgrade or an adoption, until the LeaderWorkerSet controller has changed the
     /// claim's owner.
     // Test: `child_is_not_deleted_while_it_owns_a_claim`.
     pub(super) fn block_deletion(&self, child: &DsChild) -> bool {
@@ -81,8 +83,8 @@ impl DsClaims {
     }
 }
 
-/// Returns the claims of `child` that the DisaggregatedSet controls, if both rules are `Delete` in
-/// the child and also in the current spec of its role.
+/// Returns the claims of `child` to delete after a rollout. There are none unless `whenDeleted` and
+/// `whenScaled` are `Delete`, both in the child and in its role's current spec.
 // Test: `finished_rollout_deletes_only_claims_that_every_rule_gives_up`.
 fn deletable_claims(ds: &Ds, child: &DsChild, cache: &Cache) -> Vec<Arc<VolumeClaim>> {
     let always_deletes = |policy: RetentionPolicy| policy.when_deleted && policy.when_scaled;
@@ -100,13 +102,14 @@ fn deletable_claims(ds: &Ds, child: &DsChild, cache: &Cache) -> Vec<Arc<VolumeCl
     claims.cloned().collect()
 }
 
-/// A change to a claim whose child no longer exists.
+/// A change to a PersistentVolumeClaim whose LeaderWorkerSet no longer exists.
 pub(super) enum RetainedClaimWrite<'a> {
-    /// Its slice was removed, and the policy is `whenScaled: Delete`.
+    /// Deletes the claim, because its slice was removed and the policy is `whenScaled: Delete`.
     Delete(&'a VolumeClaim),
-    /// The policy is now `whenDeleted: Retain`, so the garbage collector must not delete it.
+    /// Removes the claim's owner reference, because the policy is now `whenDeleted: Retain`.
     RemoveOwner(&'a VolumeClaim),
-    /// The policy is now `whenScaled: Retain`, so it loses the `delete-when-scaled` annotation.
+    /// Removes the claim's `delete-when-scaled` annotation, because the policy is now
+    /// `whenScaled: Retain`.
     KeepWhenScaled(&'a VolumeClaim),
 }
 
@@ -115,8 +118,8 @@ fn assess<'a>(ds: &Ds, claim: &'a VolumeClaim) -> Option<RetainedClaimWrite<'a>>
     let policy = RetentionPolicy::for_role(ds, meta.label(ds_label::ROLE))?;
     let slice: i32 = meta.label(ds_label::SLICE).parse().ok()?;
     let is_owned = meta.is_controlled_by(&ds.meta.uid);
-    // If another object controls the claim, it is left alone, because that owner decides on its
-    // deletion. Test: `retained_claim_is_deleted_or_orphaned_according_to_the_policy_of_its_role`.
+    // Skip a claim that another object controls, because that owner decides when to delete it.
+    // Test: `retained_claim_is_deleted_or_orphaned_according_to_the_policy_of_its_role`.
     if meta.controller_ref.is_some() && !is_owned {
         return None;
     }
@@ -133,7 +136,7 @@ fn assess<'a>(ds: &Ds, claim: &'a VolumeClaim) -> Option<RetainedClaimWrite<'a>>
 }
 
 impl RetainedClaimWrite<'_> {
-    /// Builds the write. Its failure does not block the groups.
+    /// Builds the API write for this change. If the write fails, the reconcile continues.
     pub fn step(self, ds: &Ds) -> Step {
         let kind = Kind::PersistentVolumeClaim;
         let patch = |claim: &VolumeClaim, patch: MetadataPatch| {

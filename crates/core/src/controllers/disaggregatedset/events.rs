@@ -49,7 +49,8 @@ pub(super) fn scaling(ds: &Ds, child: &DsChild, replicas: u64) -> Event {
     Event::normal(ds, reason, Action::Update, message)
 }
 
-/// Reports that the child `name` of an old revision is scaled or created outside a rollout step.
+/// Builds the event for scaling or creating the old LeaderWorkerSet `name` while the rollout is
+/// paused or waiting.
 pub(super) fn scaled_while_stopped(ds: &Ds, name: &str, is_paused: bool) -> Event {
     let state = if is_paused { "paused" } else { "waiting" };
     let message = format!("Scaling the old LeaderWorkerSet {name}, because its rollout is {state}");
@@ -96,7 +97,7 @@ pub(super) fn releasing_capacity(
         ("additional new", withdrawn)
     };
     let message = format!(
-        "Slice {slice}: new pods find no room{other_cause}, so {groups} groups are removed for: {}",
+        "Slice {slice}: new pods lack capacity{other_cause}, so {groups} groups are removed for: {}",
         roles.join(", ")
     );
     Event::warning(ds, "ReleasingCapacity", Action::ReleaseCapacity, message)
@@ -141,7 +142,7 @@ pub(super) fn scaler_created(ds: &Ds, name: &str, unit: &ScalingUnit) -> Event {
     Event::normal(ds, "ScalerCreated", Action::Create, message)
 }
 
-/// Reports a failed create. The executor appends the API server's message.
+/// Builds the warning for a failed create. The API server's error is appended when it is emitted.
 pub(super) fn scaler_not_created(ds: &Ds, name: &str) -> Event {
     let message = format!("Failed to create DisaggregatedSetRoleScaler {name}");
     Event::warning(ds, "ScalerCreateFailed", Action::Create, message)
@@ -161,7 +162,7 @@ pub(super) fn scaler_conflict(ds: &Ds, name: &str) -> Event {
     )
 }
 
-/// Describes a scaler that has a required name but another owner.
+/// Returns the message for an existing scaler that has the name this set needs, but another owner.
 pub(super) fn foreign_scaler(ds: &Ds, name: &str) -> String {
     format!(
         "DisaggregatedSetRoleScaler {name} already exists and does not belong to DisaggregatedSet {}",
@@ -181,7 +182,8 @@ pub(super) fn mislabeled_child(name: &str) -> String {
     )
 }
 
-/// Describes a LeaderWorkerSet that has a required name but another owner.
+/// Returns the message for an existing LeaderWorkerSet that has the name this set needs, but
+/// another owner.
 pub(super) fn foreign_child(ds: &Ds, name: &str) -> String {
     format!(
         "LeaderWorkerSet {name} already exists and is not controlled by DisaggregatedSet {}",
@@ -189,19 +191,20 @@ pub(super) fn foreign_child(ds: &Ds, name: &str) -> String {
     )
 }
 
-/// Reports a failed create. The executor appends the API server's message.
+/// Builds the warning for a failed create. The API server's error is appended when it is emitted.
 pub(super) fn child_not_created(ds: &Ds, name: &str) -> Event {
     let message = format!("Failed to create LeaderWorkerSet {name}");
     Event::warning(ds, "LWSCreateFailed", Action::Create, message)
 }
 
-/// Reports a failed create. The executor appends the API server's message.
+/// Builds the warning for a failed create. The API server's error is appended when it is emitted.
 pub(super) fn revision_not_created(ds: &Ds, name: &str) -> Event {
     let message = format!("Failed to create ControllerRevision {name}");
     Event::warning(ds, "FailedCreate", Action::Create, message)
 }
 
-/// Reports a missed deadline if `status` is the first to show it.
+/// Returns a warning if the new `status` reports a missed progress deadline and the stored status
+/// does not.
 pub(super) fn deadline_exceeded(ds: &Ds, status: &DisaggregatedSetStatus) -> Option<Event> {
     let [old, new] = [&ds.status, status].map(|status| {
         status
@@ -216,8 +219,8 @@ pub(super) fn deadline_exceeded(ds: &Ds, status: &DisaggregatedSetStatus) -> Opt
     Some(Event::warning(ds, DEADLINE_EXCEEDED, Action::Wait, message))
 }
 
-/// Returns a warning for each problem that `status` is the first to report. Most come from a child,
-/// whose own events are hard to find once a rollout has deleted it.
+/// Returns a warning for each problem condition that is new in `status`. This repeats the
+/// children's problems on the set, because a rollout may delete the children.
 pub(super) fn problems(ds: &Ds, status: &DisaggregatedSetStatus) -> Vec<Event> {
     let mut events = Vec::new();
     for kind in [NODE_LOST, PODS_FAILING, PODS_STUCK, REPLICA_FAILURE] {

@@ -1,5 +1,5 @@
-//! Records each role's `maxUnavailable` in an annotation on the DisaggregatedSet, so that the limit
-//! still applies while a role that was removed from the spec is scaled down.
+//! Records each role's `maxUnavailable` in an annotation on the DisaggregatedSet. If a role is
+//! removed from the spec, its scale-down still respects the recorded value.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +18,7 @@ impl MaxUnavailable {
         Self(state::max_unavailable(&ds.meta))
     }
 
-    /// Collects the values of the current roles.
+    /// Collects `maxUnavailable` of each role and sub-role in the spec.
     fn from_roles(roles: &[RoleTarget]) -> Self {
         Self(
             roles
@@ -56,7 +56,8 @@ impl MaxUnavailable {
     }
 }
 
-/// Returns the annotation keys of a child: one per sub-role, or else its role.
+/// Returns the keys of `child` in the `max-unavailable` annotation: `role/subRole` for each
+/// sub-role, or else `role`.
 fn keys(child: &DsChild) -> Vec<String> {
     let role = child.role();
     match sub_roles::recorded_replicas(child) {

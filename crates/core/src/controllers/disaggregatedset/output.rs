@@ -13,13 +13,14 @@ use crate::status::template_check::Rejection;
 pub struct DsPlan {
     /// The writes in the order of their execution, with the events, errors and requeue delay.
     pub plan: Plan,
-    /// The indexes of the slices whose rollout has no safe step.
+    /// The indexes of the slices whose rollout is blocked, because no role can be scaled safely.
     pub blocked: Vec<u32>,
-    /// `None` if this reconcile writes no status.
+    /// The input for computing the status; `None` if this reconcile writes no status.
     pub(super) status_input: Option<DsStatusInput>,
-    /// The new value of the snapshot's `reported_children`, if it changed.
+    /// The names of the children without a valid slice label, if that list has changed. The runtime
+    /// remembers it, to avoid repeating the warning.
     pub ignored_children: Option<Vec<Arc<str>>>,
-    /// The `scale_delays` of the next snapshot.
+    /// The running sub-role scale delays, which the runtime passes to the next reconcile.
     pub scale_delays: ScaleDelays,
 }
 
@@ -30,16 +31,16 @@ pub(super) struct DsStatusInput {
     pub desired: Vec<DesiredRole>,
     /// The scalers of externally scaled roles.
     pub scalers: Scalers,
-    /// Scalers are being created. The status waits for them, unless that fails.
+    /// Whether scalers are being created. If so, the status update is skipped unless a write fails.
     pub awaits_scalers: bool,
-    /// The API server's error from an earlier dry run of the target revision's templates.
+    /// The API server's error from an earlier dry run of the new revision's templates.
     pub rejection: Option<Rejection>,
     /// Describes the first scaler or child that cannot be created because its name is taken.
     pub name_conflict: Option<String>,
-    /// The reason why the existing children of a slice cannot be planned.
+    /// The error message for a slice that has invalid or too many children.
     pub invalid_children: Option<String>,
-    /// The change of the spec with which a blocked rollout would go on.
+    /// Advice for the user on which spec change would unblock the rollout.
     pub remedy: Option<String>,
-    /// The indexes of the slices that wait for their turn.
+    /// The indexes of the slices that wait for other slices to finish updating.
     pub waiting_slices: Vec<i32>,
 }

@@ -1,7 +1,7 @@
 //! Chooses the next replica counts of one slice during a rollout.
 //!
 //! `attempts.rs` lists the steps in order. The planner sees only the numbers in a [`SliceRollout`],
-//! and keeps no state between steps. `docs/design/disaggregatedset.md` has worked examples.
+//! and keeps no state between steps. See `docs/design/disaggregatedset.md` for examples.
 
 mod attempts;
 mod bounds;
@@ -30,18 +30,18 @@ pub use self::state::{
 };
 pub use self::stopped::{RunningLimits, RunningRevision, RunningSlice, StoppedSize};
 
-/// The planner's verdict on one slice.
+/// How the rollout of one slice continues.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RolloutDecision {
-    /// No old replicas remain and the target is ready, so the old children can be deleted.
+    /// No old replicas remain and the new revision is ready, so the old LeaderWorkerSets can be
+    /// deleted.
     Complete,
-    /// The replica counts are final, but some groups of the target are not ready yet.
+    /// The replica counts are final, but some new groups are not ready yet.
     AwaitingReadiness,
-    /// Replica counts change.
+    /// The rollout continues with these replica counts.
     Step(ReplicaStep),
-    /// No step is allowed until more groups become ready. Every role is at a limit on its growth,
-    /// and a retirement would break a floor or remove unready groups that may still recover.
-    /// The first step also waits for an old role that has just become unready.
+    /// The rollout waits for more groups to become ready. No role may grow, and scaling down would
+    /// exceed `maxUnavailable` or remove unready groups that may still recover.
     Blocked,
 }
 
@@ -64,8 +64,8 @@ pub fn decide(rollout: &SliceRollout) -> Result<RolloutDecision, Violation> {
     }
 }
 
-/// Checks whether the target has its final size. Under `Deferred`, groups above the desired
-/// replicas are removed after the rollout.
+/// Checks whether the new revision needs no more scaling. Under `Deferred`, surplus groups are
+/// accepted, because they are removed after the rollout.
 fn has_final_counts(rollout: &SliceRollout) -> bool {
     rollout.roles.iter().all(|role| match rollout.policy {
         ScaleDownPolicy::Deferred => role.target.replicas >= role.desired,
@@ -73,8 +73,8 @@ fn has_final_counts(rollout: &SliceRollout) -> bool {
     })
 }
 
-/// Returns the position of each role whose `maxUnavailable` keeps a blocked rollout from replacing
-/// groups in place, and the value that would allow it.
+/// Suggests higher `maxUnavailable` values with which a blocked rollout could delete old groups
+/// first. Returns pairs of role index and value.
 // Test: `blocked_rollout_goes_on_with_the_max_unavailable_that_it_names`.
 pub fn needed_max_unavailable(rollout: &SliceRollout) -> Vec<(usize, u64)> {
     let rollout = Renames::find(rollout).with_new_names(rollout);
@@ -89,8 +89,9 @@ pub fn needed_max_unavailable(rollout: &SliceRollout) -> Vec<(usize, u64)> {
     if rollout.lacks_capacity() && strict().next().is_some() {
         return strict().map(|(index, _)| (index, 1)).collect();
     }
-    // A new group that has its nodes may still wait for the volume of an old one. That looks like
-    // a slow start, so only limits that allow an outage at once would end it.
+    // A scheduled new group may be waiting for an old group's volume, which looks like a slow
+    // start. Only deleting all old groups would end that wait, so suggest a `maxUnavailable` that
+    // covers the whole role.
     if rollout.target_serves() || !replaced().any(|(_, role)| role.may_lose_all_groups()) {
         return Vec::new();
     }

@@ -1,7 +1,8 @@
 //! Counts the ready groups of a child LeaderWorkerSet from its cached pods.
 //!
-//! The child's status is not enough for a rollout, because it includes groups that a scale-down is
-//! about to remove. Only [committed](Observation::committed) groups justify retiring others.
+//! A rollout cannot use the child's status, because that includes groups that a scale-down is about
+//! to remove. It relies only on ready groups that will remain, called
+//! [committed](Observation::committed) groups.
 
 mod group;
 mod workload;
@@ -19,31 +20,37 @@ use crate::model::numbers::{count, unsigned};
 use crate::model::{Health, IgnoredContainers, Lws, Placement, Pod};
 use crate::policies::capacity::{Pool, Shortages, UnscheduledRole, cannot_serve};
 
-/// The observed groups of one child.
+/// The groups of one child LeaderWorkerSet, as read from its cached pods.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Observation {
     /// The groups, by leader name.
     pub groups: Vec<ChildGroup>,
-    /// The leader StatefulSet or Deployment has observed the child's `spec.replicas`.
+    /// Whether the leader StatefulSet or Deployment has observed the child's `spec.replicas`.
     pub is_observed: bool,
     /// The child's `spec.replicas`.
     pub replicas: u32,
-    /// The groups that the child has added so that others can be evicted.
+    /// The number of surge groups that the child has added to replace groups before they are
+    /// evicted.
     pub eviction_surge: u32,
-    /// The cache shows fewer ready groups than the child's status guarantees.
+    /// Whether the pod cache is stale: it shows fewer ready groups than the child's status
+    /// guarantees.
     pub is_stale: bool,
     /// The earliest time at which a pod became unschedulable or was rejected by a quota.
     pub unschedulable_since: Option<Timestamp>,
-    /// The child is [starved](UnscheduledRole).
+    /// Whether no group is scheduled, and at least one lacks capacity or waits in a queue.
     pub is_unscheduled_role: bool,
-    /// The pool of the child, while it or another child of its set lacks room or is queued.
+    /// The nodes that the child's pods can use. Computed only while some child of the set lacks
+    /// capacity or is queued.
     pub pool: Pool,
-    /// The nodes of its pods, observed like `pool`.
+    /// The nodes that the child's pods run on. Computed only while some child of the set lacks
+    /// capacity or is queued.
     pub nodes: Vec<Box<str>>,
-    /// The child has never worked, and has groups, each of which [cannot serve](cannot_serve). One
-    /// failed pull of a role that has worked must not cost the ready groups of all others.
+    /// True if the child has never been available and all its groups [cannot serve](cannot_serve).
+    /// A child that has been available is excluded, so that one failed image pull does not get it
+    /// scaled down.
     pub cannot_serve: bool,
-    /// The time at which the last terminating pod is [stuck](Cache::stuck_at).
+    /// When the last terminating pod will count as [stuck](Cache::stuck_at), if it has not exited
+    /// by then.
     pub terminating_until: Option<Timestamp>,
 }
 
@@ -53,13 +60,12 @@ impl Observation {
         count(self.groups.iter().filter(|group| group.is_ready))
     }
 
-    /// Counts the [committed](super::planner::ReplicaCounts::committed) groups. Returns 0 until the
-    /// leader StatefulSet or Deployment has observed the replica count, because its controller may
-    /// still act on an earlier one.
+    /// Counts the ready groups that no pending scale-down or deletion can remove. Returns 0 until
+    /// the leader StatefulSet or Deployment has observed `spec.replicas`, because it may still act
+    /// on an earlier value.
     ///
     /// For example, an Ordinal child was scaled from 4 to 3, group 1 is unready, and the pods of
-    /// group 3 still run. 3 groups are ready, but only 0 and 2 are committed. A retirement that
-    /// relied on group 3 would fall below `maxUnavailable` a moment later.
+    /// group 3 still run. 3 groups are ready, but only groups 0 and 2 count.
     pub fn committed(&self, awaits_min_ready: impl Fn(&ChildGroup) -> bool) -> u32 {
         if !self.is_observed {
             return 0;
@@ -68,8 +74,8 @@ impl Observation {
         count(self.groups.iter().filter(stays)).min(self.replicas)
     }
 
-    /// Counts the replicas that are missing, unready or terminating. Surge groups of a rollout
-    /// within the child do not make up for them.
+    /// Counts the desired groups that are missing, unready or terminating. Surge groups do not
+    /// reduce this count.
     pub fn unready(&self) -> u32 {
         self.replicas
             .saturating_sub(self.count_desired(Health::Serving))
@@ -80,17 +86,17 @@ impl Observation {
         count(groups.filter(|it| it.ordinal < Some(self.replicas) && it.health() == health))
     }
 
-    /// Counts the [unready tail](super::planner::ReplicaCounts::unready_tail). Retiring it costs no
-    /// availability.
+    /// Counts the unready groups that a scale-down removes before any ready one, and so at no cost
+    /// in availability.
     ///
-    /// A StatefulSet removes the highest ordinals first, and a ReplicaSet its unready leaders. If
-    /// only groups 0 and 2 of 4 are ready, the tail is 1 with Ordinal identity. With Hash identity,
-    /// it is 2 if the other two leaders are unready.
+    /// A StatefulSet removes its highest ordinals first, and a ReplicaSet its unready leaders. For
+    /// example, only groups 0 and 2 of 4 have ready pods. The result is 1 with Ordinal identity,
+    /// and 2 with Hash identity.
     pub fn unready_tail(&self, identity: GroupIdentity) -> u32 {
         self.tail(identity, |group| group.is_ready)
     }
 
-    /// Counts the [doubtful groups](LeaderOnlyReadyGroups) that no scale-down is about to remove.
+    /// Counts the unready groups with a Ready leader that no scale-down is about to remove.
     pub fn leader_only_ready(&self, identity: GroupIdentity) -> LeaderOnlyReadyGroups {
         let has_ready_leader = |group: &ChildGroup| group.view().is_ready_in_deployment();
         LeaderOnlyReadyGroups {
@@ -102,7 +108,8 @@ impl Observation {
         }
     }
 
-    /// Counts the groups that a scale-down removes before it reaches one that `is_kept`.
+    /// Counts the groups that a scale-down removes before it reaches a group for which `is_kept` is
+    /// true.
     fn tail(&self, identity: GroupIdentity, is_kept: impl Fn(&ChildGroup) -> bool) -> u32 {
         if !self.is_observed {
             return 0;
@@ -113,7 +120,8 @@ impl Observation {
                 .iter()
                 .filter(|group| is_kept(group))
                 .filter_map(|group| group.ordinal)
-                // A spare that serves is removed with the index that it stands in for.
+                // Include the surge groups of an eviction, because a scale-down also removes the
+                // surge group that serves for a removed ordinal.
                 .filter(|ordinal| *ordinal < self.replicas.saturating_add(self.eviction_surge))
                 .max()
                 .map_or(0, |highest| highest + 1),
@@ -122,8 +130,8 @@ impl Observation {
         self.replicas.saturating_sub(kept)
     }
 
-    /// Checks that every group is gated, or that its pods exist and wait for a node. A pod that is
-    /// missing from the cache may already be bound to one.
+    /// Checks that no pod is bound to a node: each group is gated, or all its pods exist without a
+    /// node. Returns false if a pod is missing from the cache, because it may already be bound.
     pub fn is_unscheduled(&self) -> bool {
         let waits = |pod: &Arc<Pod>| {
             pod.node.is_empty() && !pod.meta.is_terminating() && !pod.is_terminal()
@@ -164,7 +172,7 @@ pub fn observe(child: &Lws, cache: &Cache) -> Result<Observation, String> {
     let is_scarce = cache
         .peers_of(child)
         .any(|set| cache.may_lack_capacity(set) || is_queued(set));
-    let is_broken = |group: &ChildGroup| {
+    let is_not_serving = |group: &ChildGroup| {
         !group.is_ready && cannot_serve(&cache.members(&group.leader), child, cache)
     };
     let is_observed = !child.meta.is_terminating()
@@ -176,7 +184,7 @@ pub fn observe(child: &Lws, cache: &Cache) -> Result<Observation, String> {
         is_unscheduled_role: UnscheduledRole::of(child, cache).is_some(),
         cannot_serve: !child.was_role_ever_available()
             && !groups.is_empty()
-            && groups.iter().all(is_broken),
+            && groups.iter().all(is_not_serving),
         terminating_until: cache
             .terminating_pods(child)
             .iter()
@@ -196,13 +204,14 @@ pub fn observe(child: &Lws, cache: &Cache) -> Result<Observation, String> {
     Ok(observation)
 }
 
-/// Returns the ready groups that the child's status guarantees after any pending scale-down.
+/// Returns the minimum number of ready groups that the child's status implies, after any pending
+/// scale-down.
 ///
-/// This detects a stalled pod or StatefulSet watch. It would make a ready revision look unready,
-/// and an unready revision is retired immediately.
+/// If the cache shows fewer, a pod or StatefulSet watch has stalled. Trusting that cache would make
+/// a ready revision look unready, and a rollout would remove it at once.
 ///
-/// For example, the status has 5 groups of which 4 are ready, and `spec.replicas` is 3. The 2 that
-/// leave may both be ready ones, so the cache must show at least 2 ready groups.
+/// For example, the status has 5 groups of which 4 are ready, and `spec.replicas` is 3. Both
+/// removed groups may be ready ones, so the result is 2.
 fn min_ready_from_status(child: &Lws) -> u32 {
     let status = &child.status;
     let desired = child.spec.replicas();

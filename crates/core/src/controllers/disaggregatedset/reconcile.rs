@@ -1,4 +1,5 @@
-//! Plans one reconcile of a DisaggregatedSet: takes the verdict, then emits its writes in order.
+//! Plans one reconcile of a DisaggregatedSet: decides what to do, and then lists the writes in
+//! order.
 
 use std::time::Duration;
 
@@ -51,15 +52,15 @@ fn reconcile(snapshot: &DsSnapshot, decisions: &DsDecisions<'_>, now: Timestamp)
     writes.remove_slices();
     writes.reconcile_claims();
     writes.reconcile_scalers(&decisions.scalers, &decisions.missing_scalers);
-    // A role's `maxUnavailable` is recorded before its children exist, so that it is known if the
-    // role is removed later.
+    // Record each role's `maxUnavailable` before creating its children, so that the value is known
+    // if the role is removed later.
     writes.annotate(decisions.targets.as_deref());
     if let Some(targets) = &decisions.targets {
         writes.reconcile_slices(&decisions.slices, targets, &decisions.templates);
     }
     writes.reconcile_disruption_budgets(&decisions.desired, now);
     writes.release_services();
-    // No group depends on the history, so it comes last.
+    // Write the ControllerRevisions last, because no group depends on them.
     writes.record_history();
 
     DsPlan {
@@ -75,7 +76,7 @@ fn reconcile(snapshot: &DsSnapshot, decisions: &DsDecisions<'_>, now: Timestamp)
     }
 }
 
-/// Returns the input of the status that does not depend on any write.
+/// Collects the inputs for the status that are known before any write is planned.
 fn status_input(decisions: &DsDecisions<'_>) -> DsStatusInput {
     DsStatusInput {
         desired: decisions.desired.clone(),
@@ -99,7 +100,8 @@ fn requeue_after(
         .chain(snapshot.pdbs.as_ref().and_then(|it| it.requeue_after(now)))
         .chain(decisions.scale_delays.requeue_after(now))
         .min();
-    // Polling does not help while the API server rejects a template.
+    // Poll only while work is in progress. Do not poll after a failed template dry run, because a
+    // quick retry would fail too.
     if !decisions.is_in_progress() || decisions.templates.has_failed() {
         return timer;
     }

@@ -1,8 +1,8 @@
 //! Identifies the revisions of a DisaggregatedSet and keeps their history.
 //!
-//! A *revision* is one version of the fields of all roles that cannot change without a rollout.
-//! [`TargetRevision`] names the one to roll out to. The [`history`] records earlier ones, and
-//! [`undo_patch`] restores one of them.
+//! A *revision* is one version of all role fields that need a rollout to change. [`TargetRevision`]
+//! names the revision to roll out. The [`history`] records earlier revisions, and [`undo_patch`]
+//! restores one.
 
 mod adoption;
 pub mod history;

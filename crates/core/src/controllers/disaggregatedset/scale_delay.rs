@@ -1,8 +1,8 @@
-//! Applies `subRoleScaleDelaySeconds`.
+//! Applies `subRoleScaleDelaySeconds`, which batches replica changes of sub-roles.
 //!
-//! Each sub-role has its own scaler, so an autoscaler that moves capacity between two of them makes
-//! two writes. Applied one by one, they would stop a loaded group and start another. Applied
-//! together, they only relabel one.
+//! Each sub-role has its own scaler, so shifting a replica between two sub-roles takes two writes.
+//! Applied separately, they would stop a running group and start another. Applied together, they
+//! only relabel a group.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,9 +17,9 @@ use super::sub_roles::{SubRoleCounts, SubRoleState};
 use super::targets::DesiredRole;
 use crate::model::availability::until_next;
 
-/// The roles whose sub-roles have a change of replicas that is not applied yet.
+/// The roles whose sub-role replica changes are being delayed.
 ///
-/// Only the manager's memory holds them. After a restart the delay begins again, which is harmless.
+/// The delays are kept only in memory. After a restart they begin again, which is harmless.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ScaleDelays(BTreeMap<Arc<str>, ScaleDelay>);
 
@@ -27,14 +27,15 @@ pub struct ScaleDelays(BTreeMap<Arc<str>, ScaleDelay>);
 struct ScaleDelay {
     /// The replicas that apply during the delay.
     counts: SubRoleCounts,
-    /// Later changes do not move this time, or a busy autoscaler could postpone them forever.
+    /// When the delay ends. Later replica changes do not extend it, because a busy autoscaler could
+    /// then postpone scaling forever.
     // Test: `changes_are_applied_together_two_seconds_after_the_first`.
     ends_at: Timestamp,
 }
 
 impl ScaleDelays {
-    /// Continues the delays of the previous reconcile, starts new ones, and drops those whose
-    /// change has been applied or withdrawn. `children` are those of the target revision.
+    /// Returns the delays for this reconcile: continues running ones, starts new ones, and drops
+    /// those whose change was applied or reverted. `children` are those of the current revision.
     pub(super) fn next(
         &self,
         spec: &DisaggregatedSetSpec,
@@ -44,7 +45,8 @@ impl ScaleDelays {
         now: Timestamp,
     ) -> Self {
         let delay = spec.sub_role_scale_delay();
-        // A rollout sets its own pace. Admission allows scalers only with a single slice.
+        // Do not delay during a rollout, which has its own pace. Also skip sets with several
+        // slices, which cannot have scalers.
         // Test: `rollout_is_not_delayed`.
         if delay.is_zero() || is_rollout || spec.slices() != 1 {
             return Self::default();
@@ -59,7 +61,8 @@ impl ScaleDelays {
             }
             let new_end = now.checked_add(delay).unwrap_or(now);
             let ends_at = match self.0.get(&role.role) {
-                // The spec may have shortened the delay.
+                // Keep the running delay, but end it earlier if `subRoleScaleDelaySeconds` was
+                // lowered.
                 // Test: `shorter_delay_applies_to_a_change_that_is_waiting`.
                 Some(running) if running.counts == counts => running.ends_at.min(new_end),
                 Some(_) | None => new_end,
@@ -92,8 +95,8 @@ impl ScaleDelays {
     }
 }
 
-/// Returns the replicas that the child of `role` has or is being scaled to, for each sub-role that
-/// has any.
+/// Returns the replicas per sub-role that the child of `role` has, or is being scaled to. Omits
+/// sub-roles with 0 replicas.
 fn applied_counts(children: &[&DsChild], role: &str) -> Option<SubRoleCounts> {
     let child = children
         .iter()
@@ -109,7 +112,8 @@ fn applied_counts(children: &[&DsChild], role: &str) -> Option<SubRoleCounts> {
     )
 }
 
-/// Checks whether `role` asks for other replicas than the `applied` ones, and can wait for them.
+/// Checks whether the desired sub-role replicas of `role` differ from the `applied` ones, and the
+/// change may be delayed.
 fn has_delayable_change(role: &DesiredRole, applied: &SubRoleCounts) -> bool {
     let units = &role.units;
     if role.replicas.is_none() || units.len() < 2 || !units.iter().any(|unit| unit.is_external) {
@@ -119,13 +123,15 @@ fn has_delayable_change(role: &DesiredRole, applied: &SubRoleCounts) -> bool {
         .iter()
         .filter_map(|unit| Some((unit.key.sub_role.clone()?, unit.replicas?)))
         .collect();
-    // A scale-up from 0 is not delayed, because no group could serve that sub-role meanwhile.
+    // Do not delay a scale-up from 0, because the sub-role has no group to serve requests
+    // meanwhile.
     // Test: `sub_role_without_groups_is_scaled_up_at_once`.
     let scales_from_zero = desired
         .iter()
         .any(|(name, count)| count > 0 && applied.get(name) == 0);
-    // The removal of a sub-role is not delayed, because the spec no longer has a place for its
-    // groups. Test: `only_several_sub_roles_with_a_scaler_are_delayed`.
+    // Do not delay the removal of a sub-role, because its groups would belong to no sub-role in the
+    // spec.
+    // Test: `only_several_sub_roles_with_a_scaler_are_delayed`.
     let removes_sub_role = applied.iter().any(|(name, _)| !desired.contains(name));
     let is_changed = desired
         .iter()

@@ -15,8 +15,8 @@ use crate::resources::role_scaler::name;
 
 /// The scalers that a DisaggregatedSet controls, excluding terminating ones.
 ///
-/// A *scaler* is a DisaggregatedSetRoleScaler: the object through whose `/scale` subresource an
-/// autoscaler sets the replicas of one [unit](ScalingUnit).
+/// A *scaler* is a DisaggregatedSetRoleScaler. An autoscaler sets the replicas of one role or
+/// sub-role through its `/scale` subresource.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Scalers {
     usable: BTreeMap<ScalingUnit, Arc<RoleScaler>>,
@@ -24,13 +24,14 @@ pub struct Scalers {
 }
 
 impl Scalers {
-    /// Sorts the scalers in `found` into usable and obsolete ones. If several have the labels of
-    /// one unit, the first is used. The others are not deleted, because an autoscaler may target
-    /// one of them.
+    /// Sorts the scalers in `found` into usable and obsolete ones. If several belong to the same
+    /// role or sub-role, the first is used. The duplicates are kept, because an autoscaler may
+    /// target one.
     // Test: `second_scaler_of_a_role_is_neither_used_nor_obsolete`.
     pub fn new(ds: &Ds, found: &[Arc<RoleScaler>]) -> Self {
         let mut scalers = Self::default();
-        // Labels alone do not permit a deletion, and a terminating scaler needs none.
+        // Consider only scalers that this set controls, because anyone can set the labels. Skip
+        // those that are already terminating.
         // Test: `foreign_and_terminating_scalers_count_as_missing`.
         let owned = found.iter().filter(|scaler| {
             scaler.meta.is_controlled_by(&ds.meta.uid) && !scaler.meta.is_terminating()
@@ -57,8 +58,8 @@ impl Scalers {
         self.usable.get(unit).map(|scaler| scaler.replicas)
     }
 
-    /// Like [`Self::replicas`], but also for a unit whose scaler is [obsolete](Self::obsolete), so
-    /// that its replacement can take over the replicas.
+    /// Returns `spec.replicas` of the scaler for `unit`, even if that scaler is
+    /// [obsolete](Self::obsolete). The scaler of a renamed role starts with this value.
     // Test: `new_scaler_inherits_from_the_removed_scaler_among_several_renames`.
     pub fn last_replicas(&self, unit: &ScalingUnit) -> Option<i32> {
         let mut obsolete = self.obsolete.iter();

@@ -1,8 +1,8 @@
-//! Keeps the headless Service of a deleted child until its pods are gone.
+//! Keeps the headless Service of a deleted LeaderWorkerSet until its pods are gone.
 //!
-//! The garbage collector would delete the Service with the child, while the leaders finish their
-//! requests and need the names of their workers. Keeping the child instead would delay the end of a
-//! rollout. So the DisaggregatedSet takes the Service over, and deletes it after the last pod.
+//! Terminating leaders need their workers' DNS names to finish requests, but the garbage collector
+//! would delete the Service at once. Keeping the LeaderWorkerSet instead would delay the end of a
+//! rollout. So the DisaggregatedSet becomes the Service's owner, and deletes it after the last pod.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,14 +14,15 @@ use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::ownership::controller_reference;
 use crate::plan::{Intent, OnError, Reason, Step};
 
-/// The observed Services of a DisaggregatedSet. Each has the name of its child.
+/// The headless Services of a DisaggregatedSet. Each is named after its LeaderWorkerSet.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct DsServices {
     /// The Services that a child controls and that select a pod, by name.
     of_children: BTreeMap<Arc<str>, Arc<Service>>,
-    /// The Services that the DisaggregatedSet controls, while a pod or a child has their name.
+    /// The Services that the DisaggregatedSet has taken over and that still have pods or a
+    /// LeaderWorkerSet.
     retained: Vec<Arc<Service>>,
-    /// The other Services that it controls.
+    /// The Services that the DisaggregatedSet has taken over and that can now be deleted.
     unused: Vec<Arc<Service>>,
 }
 
@@ -40,14 +41,15 @@ impl DsServices {
         }
         for service in cache.services_with_prefix(ds.key()) {
             let meta = &service.meta;
-            // Another program can give its own Service the same owner.
+            // Require the label of a LeaderWorkerSet with the same name, because other programs can
+            // create Services that this set owns.
             // Test: `service_without_the_label_of_a_child_is_not_deleted`.
             let is_of_child = meta.lws_key().as_ref() == Some(&meta.key);
             if !is_of_child || !meta.is_controlled_by(&ds.meta.uid) || meta.is_terminating() {
                 continue;
             }
-            // While a child with its name exists, the Service stays even without pods, because that
-            // child may need it again.
+            // Keep the Service while it has pods, or while a LeaderWorkerSet with its name exists
+            // and may need it again.
             // Test: `service_is_deleted_once_its_child_and_its_pods_are_gone`.
             if has_pods(service) || cache.lws(&meta.key).is_some() {
                 services.retained.push(service.clone());
@@ -58,8 +60,8 @@ impl DsServices {
         services
     }
 
-    /// Returns the write that precedes the deletion of `child`, if it has pods. It is optional, so
-    /// that an admission policy that denies it cannot block a rollout.
+    /// Returns the patch that makes the DisaggregatedSet the owner of `child`'s Service, if that
+    /// still has pods. A failure is tolerated, so that an admission policy cannot block a rollout.
     // Test: `set_takes_over_the_service_of_a_child_that_is_deleted_before_its_pods`.
     pub(super) fn retain(&self, ds: &Ds, child: &DsChild) -> Option<Step> {
         let service = self.of_children.get(child.name())?;
@@ -67,8 +69,8 @@ impl DsServices {
         Some(step.on_error(OnError::Tolerate))
     }
 
-    /// Returns the writes that delete the unused Services, and return a retained one to a child
-    /// that a rollback or an added slice needs again.
+    /// Returns the writes that delete the unused Services. If a LeaderWorkerSet is needed again, as
+    /// after a rollback, they also make it the owner of its Service again.
     // Test: `child_that_is_needed_again_gets_its_service_back`.
     pub(super) fn release(&self, target_children: &[&DsChild]) -> Vec<Step> {
         let mut steps = Vec::new();
@@ -78,8 +80,9 @@ impl DsServices {
         }
         for service in &self.retained {
             let mut children = target_children.iter();
-            // The garbage collector would delete the Service with a terminating child, while its
-            // pods still run. Test: `terminating_child_does_not_get_its_service_back`.
+            // Do not return the Service to a terminating child, because the garbage collector would
+            // delete it while pods still run.
+            // Test: `terminating_child_does_not_get_its_service_back`.
             if let Some(child) = children.find(|child| *child.lws.key() == service.meta.key)
                 && !child.is_terminating()
             {

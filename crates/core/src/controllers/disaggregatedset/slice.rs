@@ -27,13 +27,13 @@ use super::targets::ScalingUnit;
 use crate::plan::batch::truncate_messages;
 use crate::status::message::max_unavailable_advice;
 
-/// Lists the children of the target revision that the slice lacks, in spec order.
+/// Lists the LeaderWorkerSets of the current revision that the slice lacks, in spec order.
 pub fn missing_children(slice: &Slice) -> Vec<MissingChild> {
     creation::missing(slice, &Revisions::new(slice))
 }
 
-/// Plans a rollout step while an old child exists and nothing stops the rollout, and plain
-/// scaling otherwise.
+/// Plans one reconcile of a slice: a rollout step if it has an old revision and is not stopped, and
+/// otherwise only scaling.
 pub fn plan(slice: &Slice, deferred: &DeferredCreations) -> SlicePlan {
     let revisions = Revisions::new(slice);
     if let Some(stop) = slice.stop {
@@ -45,7 +45,8 @@ pub fn plan(slice: &Slice, deferred: &DeferredCreations) -> SlicePlan {
     }
 }
 
-/// Returns the planner's roles and its input, which is `None` while readiness is unknown.
+/// Returns the roles and sub-roles in the planner's order, and the planner's input. The input is
+/// `None` while readiness is unknown.
 pub(crate) fn planner_input(slice: &Slice) -> (Vec<ScalingUnit>, Option<SliceRollout>) {
     let revisions = Revisions::new(slice);
     let units = units::list(slice, &revisions);
@@ -53,7 +54,8 @@ pub(crate) fn planner_input(slice: &Slice) -> (Vec<ScalingUnit>, Option<SliceRol
     (units.into_iter().map(|unit| unit.key).collect(), rollout)
 }
 
-/// Checks whether the new groups of several slices each hold some room, and lack the rest.
+/// Checks whether several slices each hold part of the capacity for their new groups, while their
+/// other new pods are unschedulable.
 pub fn have_split_capacity(slices: &[Slice]) -> bool {
     let holds_capacity = |child: &ChildSummary| {
         child.counts.is_some_and(|it| it.ready > 0)
@@ -72,8 +74,10 @@ pub fn have_split_capacity(slices: &[Slice]) -> bool {
     slices.iter().filter(|slice| has_a_part(slice)).count() > 1
 }
 
-/// Names the limits that keep a blocked rollout from replacing groups in place, if there are any.
-/// If the slices [have split the room](have_split_capacity), it may suffice for one at a time.
+/// Returns advice for the user on how to unblock a rollout, if there is any.
+///
+/// It suggests a higher `maxUnavailable`, or updating one slice at a time if several slices
+/// [compete for capacity](have_split_capacity).
 pub fn remedy(slice: &Slice, is_capacity_split: bool) -> Option<String> {
     let (units, rollout) = planner_input(slice);
     let rollout = rollout?;
@@ -86,12 +90,14 @@ pub fn remedy(slice: &Slice, is_capacity_split: bool) -> Option<String> {
     if changes.is_empty() {
         return None;
     }
-    // If no old revision serves, an undo does not help, and higher limits interrupt nothing.
+    // Suggest an undo only if an old revision serves. Otherwise an undo does not help, and a higher
+    // `maxUnavailable` does no harm.
     // Test: `fix_of_a_dead_role_in_two_slices`.
     if is_capacity_split && rollout.old_revision_serves() {
-        // A lower limit does not stop the slices that have begun.
-        let remedy = "If the slices wait for each other because they have split the free room, add \
-                      capacity, or undo the rollout and repeat it with maxConcurrentSliceUpdates: 1";
+        // The undo is needed because lowering `maxConcurrentSliceUpdates` does not stop slices that
+        // are already updating.
+        let remedy = "If the slices wait for each other because they have split the free capacity, \
+            add capacity, or undo the rollout and repeat it with maxConcurrentSliceUpdates: 1";
         return Some(remedy.to_owned());
     }
     truncate_messages(&mut changes);
@@ -99,7 +105,7 @@ pub fn remedy(slice: &Slice, is_capacity_split: bool) -> Option<String> {
         changes.push("progressDeadlineSeconds".to_owned());
     }
     Some(format!(
-        "If the new groups need the room or the volumes of the old ones, raise {}, which can \
+        "If the new groups need the capacity or the volumes of the old ones, raise {}, which can \
          interrupt serving",
         changes.join(" and ")
     ))

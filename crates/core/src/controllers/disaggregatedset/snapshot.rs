@@ -25,23 +25,26 @@ use crate::resources::{child_lws, role_scaler};
 pub struct DsSnapshot {
     /// The DisaggregatedSet to reconcile. The cached spec may be older than that of its children.
     pub ds: Arc<Ds>,
-    /// The LeaderWorkerSets that it controls, of all slices and revisions.
+    /// The LeaderWorkerSets that the DisaggregatedSet controls, of all slices and revisions.
     pub children: DsChildren,
-    /// The PersistentVolumeClaims that outlived a child or would be deleted with one.
+    /// The PersistentVolumeClaims whose LeaderWorkerSet is gone, or that would be deleted with it.
     pub claims: DsClaims,
-    /// The headless Services that outlived a child or would be deleted with one.
+    /// The headless Services whose LeaderWorkerSet is gone, or that would be deleted with it.
     pub services: DsServices,
     /// The revision that matches the spec.
     pub target: TargetRevision,
-    /// The support for ComputeDomains. A request for them that has no effect is removed from `ds`.
+    /// Whether the cluster and the feature gate allow ComputeDomains. A request that must be
+    /// ignored is removed from `ds`.
     pub domain_support: DomainSupport,
-    /// LeaderWorkerSets that have the name of a target child but another owner or other labels.
+    /// LeaderWorkerSets that have a name that the current revision needs, but another owner or
+    /// other labels.
     pub name_conflicts: BTreeMap<Arc<str>, Arc<Lws>>,
     /// LeaderWorkerSets that are labeled with the DisaggregatedSet's name and have no owner.
     pub orphans: Vec<Arc<Lws>>,
     /// The PodDisruptionBudgets, if any exists or a `disruptionPolicy` requires one.
     pub pdbs: Option<DisruptionBudgets>,
-    /// The moves of each child that reports one.
+    /// The state of the surge evictions (which start a replacement before evicting a group), for
+    /// each child that has one.
     pub surge_evictions: Vec<SurgeEvictions>,
     /// Scalers that are labeled with the DisaggregatedSet's name, sorted by name.
     pub scalers: Vec<Arc<RoleScaler>>,
@@ -49,12 +52,13 @@ pub struct DsSnapshot {
     pub scalers_by_name: BTreeMap<Arc<str>, Arc<RoleScaler>>,
     /// ControllerRevisions that are labeled with the DisaggregatedSet's name, regardless of owner.
     pub revisions: Vec<Arc<Revision>>,
-    /// The delays of the previous reconcile, which the runtime remembers.
+    /// The sub-role scale delays from the previous reconcile, which the runtime keeps in memory.
     pub scale_delays: ScaleDelays,
     /// Children without a valid slice label for which a warning event was already emitted. The
     /// runtime remembers them between reconciles.
     pub reported_children: Vec<Arc<str>>,
-    /// Groups by child name, only for children that may be in a rollout or have sub-roles.
+    /// The groups of each child, by name. Read only for children that may be in a rollout or have
+    /// sub-roles.
     pub observations: BTreeMap<Arc<str>, Result<Observation, String>>,
 }
 
@@ -64,7 +68,7 @@ impl DsSnapshot {
         self.ds.spec.roles.iter().find(|role| role.name == name)
     }
 
-    /// Checks whether a child belongs to the target revision.
+    /// Checks whether a child belongs to the current revision.
     pub(super) fn is_target(&self, child: &DsChild) -> bool {
         child.revision() == self.target.revision
     }
@@ -82,8 +86,9 @@ impl DsSnapshot {
         state::is_ds_paused(&self.ds.meta) && self.has_old_children()
     }
 
-    /// Checks whether a rollout has not begun, and waits for the move of a child. All slices wait,
-    /// because a new group in any of them ends the moves of all.
+    /// Checks whether the start of a rollout must wait until a child has replaced a group that is
+    /// being evicted. All slices wait, because a new-revision group in any slice would cancel every
+    /// such replacement.
     pub(super) fn awaits_surge_eviction(&self, now: Timestamp) -> bool {
         let conditions = &self.ds.status.conditions;
         let is_awaited = |surge_evictions: &SurgeEvictions| {
@@ -109,7 +114,7 @@ impl DsSnapshot {
                 .any(|child| child.replicas() > 0 && serves(child))
     }
 
-    /// Lists the children of the target revision, except those of removed slices.
+    /// Lists the children of the current revision, except those of removed slices.
     pub(super) fn target_children(&self) -> impl Iterator<Item = &DsChild> {
         self.children
             .list
@@ -122,7 +127,7 @@ impl DsSnapshot {
         self.observations.get(child.name())?.as_ref().ok()
     }
 
-    /// Returns whether the groups of a child belong to sub-roles. Only the target revision follows
+    /// Returns whether the groups of a child belong to sub-roles. Only the current revision follows
     /// the spec; an old revision keeps the sub-roles recorded on it.
     pub(super) fn has_sub_roles(&self, child: &DsChild) -> bool {
         if !self.is_target(child) {
@@ -148,8 +153,8 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<DsSnapshot> {
     Some(snapshot)
 }
 
-/// Completes a [`capture`]. This hashes and compares pod templates, so the runtime calls it after
-/// reserving memory for them.
+/// Completes a snapshot from [`capture`] with the current revision and the name conflicts. This
+/// hashes pod templates, so the runtime reserves memory before calling it.
 pub(crate) fn resolve_target(snapshot: &mut DsSnapshot) {
     let is_enabled = snapshot.domain_support != DomainSupport::Disabled;
     let (children, history) = (&snapshot.children, &snapshot.revisions);
@@ -162,8 +167,8 @@ pub(crate) fn resolve_target(snapshot: &mut DsSnapshot) {
     snapshot.name_conflicts = name_conflicts(snapshot);
 }
 
-/// Reads the cache. Until [`resolve_target`], `target` is empty and `name_conflicts` holds every
-/// LeaderWorkerSet whose name starts like that of a child.
+/// Takes a partial snapshot of the cache. Until [`resolve_target`] completes it, `target` is empty
+/// and `name_conflicts` holds every LeaderWorkerSet with the set's name prefix.
 pub(crate) fn capture(key: &ObjectKey, cache: &Cache) -> Option<DsSnapshot> {
     let ds = cache.disaggregated_set(key)?.clone();
     let children = DsChildren::owned_by(&ds.meta.uid, cache.children_of(key));
@@ -204,11 +209,11 @@ pub(crate) fn capture(key: &ObjectKey, cache: &Cache) -> Option<DsSnapshot> {
     })
 }
 
-/// Lists the children whose pods must be read: those in a rollout or beside a move, and those with
-/// sub-roles. For the others, the child's status is sufficient.
+/// Lists the children whose pods must be read because of a rollout, a surge eviction or sub-roles.
+/// For other children, their status is sufficient.
 fn children_to_observe<'a>(ds: &Ds, children: &'a DsChildren) -> Vec<&'a DsChild> {
-    // A stopped rollout also depends on the slices that have a single revision, and it is not known
-    // yet whether that is the target.
+    // Read all children if a rollout may be stopped, because that decision also depends on the
+    // slices that are not updating.
     let progress = ds.status.rollout_progress.as_ref();
     if state::is_ds_paused(&ds.meta)
         || children
@@ -240,8 +245,8 @@ fn children_to_observe<'a>(ds: &Ds, children: &'a DsChildren) -> Vec<&'a DsChild
     children.list.iter().filter(is_needed).collect()
 }
 
-/// Finds name conflicts. An owned LeaderWorkerSet with edited labels is one too, because it is no
-/// longer recognized as the child of that name.
+/// Finds the LeaderWorkerSets that use a name that the current revision needs, but have another
+/// owner or edited labels.
 fn name_conflicts(snapshot: &DsSnapshot) -> BTreeMap<Arc<str>, Arc<Lws>> {
     let (ds, children, target) = (&snapshot.ds, &snapshot.children, &snapshot.target);
     let key = ds.key();

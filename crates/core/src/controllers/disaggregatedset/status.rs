@@ -1,6 +1,7 @@
 //! Plans the status writes of a DisaggregatedSet and its scalers.
 //!
-//! A status is written only if it changed. A failed write in a slice does not prevent that.
+//! A status is written only if it changed. It is written even if another write for a slice has
+//! failed.
 
 mod conditions;
 mod failure;
@@ -33,7 +34,8 @@ pub fn plan_status(
     let Some(status_input) = &plan.status_input else {
         return Vec::new();
     };
-    // Until the new scalers are cached, the status would report their roles as unresolved.
+    // Skip the update until the new scalers are in the cache. Otherwise the status would briefly
+    // report their roles' replicas as unknown.
     if status_input.awaits_scalers && outcome.failure.is_none() {
         return Vec::new();
     }
@@ -69,8 +71,11 @@ pub fn plan_status(
     steps
 }
 
-/// Computes the status. `failure` explains why this reconcile could not write a child or scaler,
-/// `stalled` why the rollout cannot start, and `remedy` how a blocked one would go on.
+/// Computes the status of the DisaggregatedSet.
+///
+/// - `failure` explains why this reconcile could not write a child or scaler.
+/// - `stalled` explains why the rollout cannot start.
+/// - `remedy` advises the user on how to unblock the rollout.
 fn ds_status(
     snapshot: &DsSnapshot,
     desired: &[DesiredRole],

@@ -10,8 +10,8 @@ use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use super::sub_roles::SubRoleCounts;
 use crate::model::{IntOrPercent, Round};
 
-/// A *scaling unit* is what has its own replica count: a sub-role, or a role without
-/// sub-roles. Displayed as `role[/subRole]`.
+/// A part of the set that has its own replica count: a sub-role, or a role without sub-roles.
+/// Displayed as `role[/subRole]`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ScalingUnit {
     /// The name of the role in the spec.
@@ -40,34 +40,36 @@ impl fmt::Display for ScalingUnit {
 
 /// The desired replicas of a role per slice.
 ///
-/// They are *unresolved* if a scaler is missing, a count is negative or the sum exceeds `int32`.
+/// They are unknown (*unresolved*) if a scaler is missing, a count is negative or the sum exceeds
+/// `int32`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DesiredRole {
     /// The name of the role in the spec.
     pub role: Arc<str>,
-    /// The sum over its units; `None` if unresolved.
+    /// The role's total replicas; `None` if they are unknown, for example because a scaler is
+    /// missing.
     pub replicas: Option<u64>,
-    /// Its units, in the order of the spec.
+    /// The sub-roles in spec order, or one entry for the role itself.
     pub units: Vec<DesiredUnit>,
 }
 
-/// The desired replicas of a unit per slice, which may be [unresolved](DesiredRole).
+/// The desired replicas per slice of a sub-role, or of a role without sub-roles.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DesiredUnit {
     /// The sub-role, or the role if it has none, that the count belongs to.
     pub key: ScalingUnit,
-    /// Groups per slice; `None` if unresolved.
+    /// Groups per slice; `None` if the scaler is missing or the count is negative.
     pub replicas: Option<u64>,
-    /// The count comes from a scaler.
+    /// Whether the count comes from a DisaggregatedSetRoleScaler rather than the spec.
     pub is_external: bool,
 }
 
-/// A role whose desired replicas are resolved.
+/// The desired replicas and rollout limits of a role, once all its counts are known.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RoleTarget {
     /// The name of the role in the spec.
     pub role: Arc<str>,
-    /// Groups per slice: the sum over its units.
+    /// Groups per slice, summed over the sub-roles.
     pub replicas: u64,
     /// The sub-roles in spec order, or one entry for the role itself.
     pub units: Vec<UnitTarget>,
@@ -83,21 +85,21 @@ impl RoleTarget {
     }
 }
 
-/// A unit with resolved replicas and rollout limits.
+/// The desired replicas and rollout limits of a sub-role, or of a role without sub-roles.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnitTarget {
     /// The sub-role, or the role if it has none, that the count belongs to.
     pub key: ScalingUnit,
     /// Groups per slice.
     pub replicas: u64,
-    /// The count comes from a scaler.
+    /// Whether the count comes from a DisaggregatedSetRoleScaler rather than the spec.
     pub is_external: bool,
-    /// `maxSurge` and `maxUnavailable`, resolved for `replicas`.
+    /// `maxSurge` and `maxUnavailable` in groups. Percentages refer to `replicas`.
     pub limits: RoleLimits,
 }
 
-/// The rollout limits of a role or sub-role in one slice. Unless it was removed from the spec, at
-/// least one of them is above 0.
+/// `maxSurge` and `maxUnavailable` of a role or sub-role in one slice. At least one is above 0,
+/// unless the role was removed from the spec.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RoleLimits {
     /// `maxSurge`, in groups.
@@ -107,8 +109,8 @@ pub struct RoleLimits {
 }
 
 impl RoleLimits {
-    /// The limits of a role that sets none. They also replace two limits of 0, which would
-    /// deadlock.
+    /// The limits of a role that sets none. They also apply if both limits resolve to 0, which
+    /// would deadlock the rollout.
     pub const DEFAULT: Self = Self {
         max_surge: 0,
         max_unavailable: 1,
@@ -119,11 +121,11 @@ impl RoleLimits {
         Self::resolve_unit(spec, None, replicas)
     }
 
-    /// Resolves limits that a sub-role may override individually. Malformed values count as 0.
+    /// Resolves the limits of a sub-role, which inherits from its role each limit that it does not
+    /// set. Malformed values count as 0.
     ///
     /// As for a Deployment, `maxSurge` rounds up and `maxUnavailable` down: 25% of 6 replicas gives
-    /// 2 and 1. With `maxSurge: 0`, 25% of 3 replicas gives two limits of 0, and so
-    /// [`Self::DEFAULT`].
+    /// 2 and 1. If both resolve to 0, the result is [`Self::DEFAULT`].
     pub fn resolve_unit(
         spec: Option<&LeaderWorkerSetSpec>,
         sub_role: Option<&SubRole>,
@@ -155,7 +157,7 @@ impl RoleLimits {
     }
 }
 
-/// Lists the externally scaled units in spec order.
+/// Lists the externally scaled roles and sub-roles in spec order.
 pub fn external_units(spec: &DisaggregatedSetSpec) -> Vec<ScalingUnit> {
     spec.roles
         .iter()
@@ -165,7 +167,8 @@ pub fn external_units(spec: &DisaggregatedSetSpec) -> Vec<ScalingUnit> {
         .collect()
 }
 
-/// Returns the desired replicas of each role. `scaler` looks up `spec.replicas` of a unit's scaler.
+/// Returns the desired replicas of each role. `scaler` looks up `spec.replicas` of a role's or
+/// sub-role's scaler.
 pub fn desired_roles(
     spec: &DisaggregatedSetSpec,
     scaler: impl Fn(&ScalingUnit) -> Option<i32>,
@@ -193,7 +196,7 @@ pub fn desired_roles(
     spec.roles.iter().map(resolve_role).collect()
 }
 
-/// Returns the names of the unresolved roles.
+/// Returns the names of the roles whose desired replicas are unknown.
 pub fn unresolved(desired: &[DesiredRole]) -> Vec<Arc<str>> {
     desired
         .iter()
@@ -202,8 +205,8 @@ pub fn unresolved(desired: &[DesiredRole]) -> Vec<Arc<str>> {
         .collect()
 }
 
-/// Adds the rollout limits to each role. Returns `None` if any role is unresolved, because a
-/// guessed count could retire groups that are needed.
+/// Adds the rollout limits to each role. Returns `None` if any role's replicas are unknown, because
+/// a guessed count could remove groups that are needed.
 pub fn targets(spec: &DisaggregatedSetSpec, desired: &[DesiredRole]) -> Option<Vec<RoleTarget>> {
     let mut targets = Vec::new();
     for (role, desired) in spec.roles.iter().zip(desired) {
@@ -227,7 +230,7 @@ pub fn targets(spec: &DisaggregatedSetSpec, desired: &[DesiredRole]) -> Option<V
     Some(targets)
 }
 
-/// The source of a unit's replica count.
+/// Where the replica count of a role or sub-role comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ReplicaSource {
     Spec(i32),

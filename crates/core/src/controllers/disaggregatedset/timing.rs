@@ -19,11 +19,12 @@ use crate::model::availability::until_next;
 use crate::model::numbers::unsigned;
 use crate::status::progress::{ObservedRollout, exceeded, time_left};
 
-/// Checks whether a group is *soaking*: it is ready, but not yet for `minReadySeconds`, so a
-/// rollout must wait before it relies on the group.
+/// Checks whether a new group is ready, but not yet for `minReadySeconds`. A rollout must not rely
+/// on it yet.
 ///
-/// Old groups count as soon as they are ready. Otherwise a revision that has just started would be
-/// retired all at once, or one that crashes repeatedly would block its own replacement.
+/// Old groups count as soon as they are ready. Otherwise an old revision that has just started
+/// would look unavailable and be removed all at once. One that crashes repeatedly would block its
+/// own replacement.
 // Test: `only_ready_groups_of_the_target_wait_for_min_ready_seconds`.
 pub(super) fn awaits_min_ready(
     snapshot: &DsSnapshot,
@@ -36,9 +37,9 @@ pub(super) fn awaits_min_ready(
     snapshot.is_target(child) && group.is_ready && !group.is_available(minimum, now)
 }
 
-/// Checks whether all new groups of a slice are ready and some are soaking.
+/// Checks whether all new groups of a slice are ready, but some not yet for `minReadySeconds`.
 pub(super) fn slice_awaits_min_ready(snapshot: &DsSnapshot, slice: u32, now: Timestamp) -> bool {
-    let mut has_not_yet_available = false;
+    let mut is_waiting = false;
     for child in snapshot.children.in_slice(slice) {
         if !snapshot.is_target(child) {
             continue;
@@ -49,16 +50,17 @@ pub(super) fn slice_awaits_min_ready(snapshot: &DsSnapshot, slice: u32, now: Tim
         if observation.unready() > 0 {
             return false;
         }
-        has_not_yet_available |= observation
+        is_waiting |= observation
             .groups
             .iter()
             .any(|group| awaits_min_ready(snapshot, child, group, now));
     }
-    has_not_yet_available
+    is_waiting
 }
 
-/// Returns the next `status.rolloutProgress`, or `None` if no role has a deadline. A pause or the
-/// wait for a move removes it too, so that the deadline starts when the rollout goes on.
+/// Returns the next `status.rolloutProgress`, or `None` if no role has a deadline. It is also
+/// `None` while the rollout is paused or waits for a surge eviction, so that the deadline restarts
+/// afterwards.
 pub(super) fn track(
     snapshot: &DsSnapshot,
     is_complete: bool,
@@ -84,8 +86,8 @@ fn observe_rollout(snapshot: &DsSnapshot, is_complete: bool) -> ObservedRollout 
         .map(|child| child.slice)
         .collect();
     let counted = |child: &DsChild| {
-        // While one role has no ready group, the groups that an autoscaler adds to another one
-        // become ready without bringing the rollout any further.
+        // While a role of the slice has no ready group, count at most one group per role. Otherwise
+        // an autoscaler that grows another role would look like progress.
         if incomplete_slices.contains(&child.slice) {
             child.replicas().min(1)
         } else {
@@ -115,8 +117,8 @@ fn observe_rollout(snapshot: &DsSnapshot, is_complete: bool) -> ObservedRollout 
     }
 }
 
-/// Returns the desired groups of all roles and slices. They come from the spec and the scalers and
-/// not from the children, so that scaling is known before any of its effects.
+/// Returns the desired groups of all roles and slices. They are read from the spec and the scalers,
+/// so that scaling is noticed before the children change.
 fn desired_groups(snapshot: &DsSnapshot) -> u32 {
     let scalers = Scalers::new(&snapshot.ds, &snapshot.scalers);
     let per_slice: u64 = desired_roles(&snapshot.ds.spec, |unit| scalers.replicas(unit))
@@ -126,15 +128,15 @@ fn desired_groups(snapshot: &DsSnapshot) -> u32 {
     u32::try_from(per_slice.saturating_mul(snapshot.slices().into())).unwrap_or(u32::MAX)
 }
 
-/// Checks whether an unfinished rollout has missed its deadline. Progress that the status does not
-/// record yet counts, such as that made while no manager was running.
+/// Checks whether an unfinished rollout has missed its progress deadline. It includes progress that
+/// the status does not show yet, such as progress while the controller was down.
 pub(super) fn is_past_deadline(snapshot: &DsSnapshot, now: Timestamp) -> bool {
     let progress = track(snapshot, false, now);
     exceeded(progress.as_ref(), deadline(snapshot), now).is_some()
 }
 
-/// Returns the deadline in seconds: the longest of the roles whose new groups are not available,
-/// or of all roles while the rollout waits for something else.
+/// Returns the longest `progressDeadlineSeconds` among the roles that have unavailable new groups.
+/// If there is no such role, all roles count.
 pub(super) fn deadline(snapshot: &DsSnapshot) -> Option<i32> {
     let spec = &snapshot.ds.spec;
     let is_awaited = |role: &Role| {
@@ -150,8 +152,8 @@ pub(super) fn deadline(snapshot: &DsSnapshot) -> Option<i32> {
         .max()
 }
 
-/// Returns the delay until the deadline passes or an observed group becomes available. For the
-/// other groups, the status of their child triggers a reconcile.
+/// Returns the delay until the progress deadline passes or a group reaches `minReadySeconds`. For
+/// children whose pods were not read, their status update triggers the reconcile instead.
 pub(super) fn requeue_after(snapshot: &DsSnapshot, now: Timestamp) -> Option<Duration> {
     let mut times = Vec::new();
     for child in &snapshot.children.list {

@@ -21,20 +21,22 @@ use super::targets::{self, DesiredRole, RoleTarget, ScalingUnit};
 
 /// The action to take on a DisaggregatedSet in this reconcile.
 pub(super) enum DsVerdict<'a> {
-    /// Nothing is written, because recreating children would work against a foreground deletion.
+    /// The set is being deleted. Write nothing, because recreating children would delay a
+    /// foreground deletion.
     // Test: `terminating_ds_causes_no_writes`.
     Terminating,
-    /// Nothing else is planned until the orphans are adopted, because the snapshot ignores the
-    /// groups of such a child and the replicas of such a scaler.
+    /// Adopt these orphaned children and scalers, and do nothing else. Until they are adopted,
+    /// their groups and replicas are not counted.
     // Test: `nothing_is_deleted_until_orphans_are_adopted`.
     AdoptOrphans(DsOrphans<'a>),
-    /// Children match the spec under another revision label. That is recorded before other writes,
-    /// because their revision would no longer match the spec once one of them is deleted.
+    /// Existing children match the spec under another revision label, so annotate them as current
+    /// before any other write. Once one of them is deleted, the match can no longer be detected.
     // Test: `adoption_precedes_all_other_writes`.
     AdoptRevision,
-    /// This version does not understand a spec well enough to act on it.
+    /// Update only the status, because a spec has a field or value that this version does not
+    /// understand.
     StatusOnly(DsDecisions<'a>),
-    /// The decisions are carried out.
+    /// Carry out these decisions, as in a normal reconcile.
     Reconcile(DsDecisions<'a>),
 }
 
@@ -44,10 +46,11 @@ pub(super) struct DsDecisions<'a> {
     pub missing_scalers: Vec<MissingScaler>,
     pub desired: Vec<DesiredRole>,
     pub scale_delays: ScaleDelays,
-    /// The replicas to scale to, which lack the changes that `scale_delays` defers. `None`
-    /// while those of a role are unknown.
+    /// The replicas to scale to now, without the changes that `scale_delays` postpones. `None`
+    /// while any role's replicas are unknown.
     pub targets: Option<Vec<RoleTarget>>,
-    /// Empty without `targets`: roles roll out together, so one unknown count blocks all of them.
+    /// The decision for each slice. Empty if any role's replicas are unknown, because all roles
+    /// roll out together.
     pub slices: Vec<SliceDecision<'a>>,
     pub templates: DsTemplateCheck,
 }
@@ -58,10 +61,10 @@ pub(super) enum MissingScaler {
         unit: ScalingUnit,
         name: String,
     },
-    /// An obsolete scaler has the name, and is deleted first.
+    /// An obsolete scaler has the required name, and must be deleted first.
     // Test: `obsolete_scaler_with_a_needed_name_is_deleted_without_a_conflict`.
     AwaitsDeletion,
-    /// Another scaler has this name.
+    /// Another scaler already has the required name.
     NameTaken(String),
 }
 
@@ -70,7 +73,7 @@ pub(super) fn assess(snapshot: &DsSnapshot, now: Timestamp) -> DsVerdict<'_> {
     if snapshot.ds.meta.is_terminating() {
         return DsVerdict::Terminating;
     }
-    // An undecodable spec blocks even an adoption, because that compares specs.
+    // Check this before adoption, because adoption compares specs and needs them fully decoded.
     // Tests: `nothing_is_adopted_while_the_spec_is_undecodable`,
     // `nothing_is_deleted_while_an_own_scaler_is_undecodable`.
     if has_undecodable_spec(snapshot) {
@@ -126,7 +129,8 @@ impl<'a> DsDecisions<'a> {
     /// Returns whether work remains that needs a requeue.
     pub fn is_in_progress(&self) -> bool {
         if self.targets.is_none() {
-            // The watch event of a new scaler triggers the next reconcile.
+            // If a scaler is being created, do not requeue. Its watch event triggers the next
+            // reconcile.
             return !self.awaits_scalers();
         }
         self.slices.iter().any(SliceDecision::is_in_progress)
@@ -140,7 +144,7 @@ impl<'a> DsDecisions<'a> {
             .collect()
     }
 
-    /// Returns the indexes of the slices that wait for their turn.
+    /// Returns the indexes of the slices that wait for other slices to finish updating.
     pub fn waiting_slices(&self) -> Vec<i32> {
         self.slices
             .iter()
@@ -149,14 +153,15 @@ impl<'a> DsDecisions<'a> {
             .collect()
     }
 
-    /// Describes the first slice whose existing children cannot be planned.
+    /// Returns the error message of the first slice that has invalid or too many children.
     pub fn invalid_children(&self) -> Option<String> {
         self.slices.iter().find_map(SliceDecision::invalid_children)
     }
 }
 
 fn missing_scalers(snapshot: &DsSnapshot, scalers: &Scalers) -> Vec<MissingScaler> {
-    // No scaler is created, so the status must not wait for one.
+    // A reconcile that writes only the status creates no scalers, so report none as missing.
+    // Otherwise the status update would wait for them.
     // Test: `status_does_not_wait_for_scalers_while_scaling_is_paused`.
     if allows_only_status(snapshot) {
         return Vec::new();
@@ -190,9 +195,8 @@ fn has_undecodable_spec(snapshot: &DsSnapshot) -> bool {
             .any(|scaler| scaler.unsupported.is_undecodable())
 }
 
-/// Returns whether only the status may be written. That is the case if the spec has a field or enum
-/// value that this version does not know, and its default would end up in a replica count or in a
-/// new child.
+/// Returns whether only the status may be written, because the spec has an unknown field or enum
+/// value. Ignoring that value could produce a wrong replica count or a wrong new child.
 fn allows_only_status(snapshot: &DsSnapshot) -> bool {
     let ds = &snapshot.ds;
     let has_children = |slice| {
@@ -206,7 +210,7 @@ fn allows_only_status(snapshot: &DsSnapshot) -> bool {
     if ds.unsupported.blocks_scaling() {
         return true;
     }
-    // Existing children can still be scaled, because that does not copy a template.
+    // If all children already exist, scaling is still safe, because it copies no template.
     // Test: `unknown_rollout_setting_pauses_deletions_unless_every_role_has_its_target_child`.
     ds.unsupported.blocks_rollout() && !(0..snapshot.slices()).all(has_children)
 }

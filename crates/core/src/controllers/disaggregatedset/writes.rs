@@ -34,7 +34,8 @@ impl DsWrites<'_> {
         let owner = controller_reference(Kind::DisaggregatedSet, &ds.meta);
         self.push_guarded(check_owner(Kind::DisaggregatedSet, &ds.meta));
         for child in &orphans.children {
-            // Children do not block the foreground deletion of their DisaggregatedSet.
+            // Leave `blockOwnerDeletion` unset, so that children do not block a foreground deletion
+            // of their DisaggregatedSet.
             let owner = OwnerReference {
                 block_owner_deletion: None,
                 ..owner.clone()
@@ -52,7 +53,7 @@ impl DsWrites<'_> {
         self.push_guarded(adopt(kind, orphan, vec![owner]).event_on_failure(failed));
     }
 
-    /// Emits a warning whenever the list of ignored children changes.
+    /// Emits a warning whenever the list of children without a valid slice label changes.
     pub fn report_ignored_children(&mut self) {
         let names = &self.snapshot.children.without_slice;
         if *names == self.snapshot.reported_children {
@@ -66,7 +67,8 @@ impl DsWrites<'_> {
         }
     }
 
-    /// Fails the reconcile, after its writes, for each child whose groups cannot be read.
+    /// Adds an error for each child whose groups cannot be read. The reconcile still performs its
+    /// writes before it fails.
     pub fn report_observation_errors(&mut self) {
         for observation in self.snapshot.observations.values() {
             if let Err(message) = observation {
@@ -75,7 +77,8 @@ impl DsWrites<'_> {
         }
     }
 
-    /// Records the spec's hash on children that match the spec but have another revision label.
+    /// Writes the `content-hash` annotation to existing children that match the spec, so that later
+    /// reconciles recognize them as current.
     pub fn adopt_revision(&mut self) {
         let target = &self.snapshot.target;
         let patch = MetadataPatch::annotations([state::encode_content_hash(&target.hash)]);
@@ -88,14 +91,15 @@ impl DsWrites<'_> {
         }
     }
 
-    /// Applies the retention policy to the claims whose child is gone.
+    /// Applies the retention policy to the PersistentVolumeClaims whose LeaderWorkerSet is gone.
     pub fn reconcile_claims(&mut self) {
         let ds = self.ds();
         let writes = self.snapshot.claims.writes(ds);
         if writes.is_empty() {
             return;
         }
-        // A deleted claim cannot be restored, so the cached policy must be current.
+        // First verify that the cached DisaggregatedSet is current, because a claim deleted under
+        // an outdated policy cannot be restored.
         // Test: `claim_of_an_added_slice_is_not_deleted`.
         self.push_guarded(check_owner(Kind::DisaggregatedSet, &ds.meta));
         for write in writes {
@@ -103,7 +107,8 @@ impl DsWrites<'_> {
         }
     }
 
-    /// Gives up the Services that no deleted child's pods need any more.
+    /// Deletes the Services of deleted children once their pods are gone, or returns them to a
+    /// recreated child.
     pub fn release_services(&mut self) {
         let children: Vec<_> = self.snapshot.target_children().collect();
         for step in self.snapshot.services.release(&children) {
@@ -139,7 +144,8 @@ impl DsWrites<'_> {
         let snapshot = self.snapshot;
         let slices = snapshot.slices();
         let replicas = |name: &str| {
-            // The budget of a removed role counts the groups that the rollout has yet to retire.
+            // For a role that was removed from the spec, size the PodDisruptionBudget for its
+            // remaining groups.
             // Test: `removed_role_gets_a_budget_for_the_groups_that_are_not_retired_yet`.
             if snapshot.role(name).is_none() {
                 let children = snapshot.children.list.iter();
@@ -173,7 +179,8 @@ impl DsWrites<'_> {
 
     /// Deletes the obsolete scalers and creates the `missing` ones.
     pub fn reconcile_scalers(&mut self, scalers: &Scalers, missing: &[MissingScaler]) {
-        // A scaler can look obsolete only because the cached spec is stale.
+        // A stale cached spec can make a scaler look obsolete, so `push_change` adds a check that
+        // the spec is current.
         // Test: `added_scaler_is_not_deleted`.
         for scaler in scalers.obsolete() {
             self.push_change(self.remove_scaler(scaler));
@@ -194,7 +201,8 @@ impl DsWrites<'_> {
 
     fn remove_scaler(&self, scaler: &RoleScaler) -> Step {
         let unit = scalers::scaling_unit(scaler);
-        // A stale cache may hide that the scaler was orphaned.
+        // Delete the scaler only if it is unchanged, because a stale cache may hide that it was
+        // orphaned.
         // Test: `children_and_scalers_that_were_orphaned_since_they_were_cached_are_not_deleted`.
         let intent = Intent::delete_unchanged(Kind::RoleScaler, &scaler.meta);
         let event = events::scaler_deleted(self.ds(), &scaler.key().name, &unit);

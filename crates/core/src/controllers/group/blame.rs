@@ -1,8 +1,8 @@
-//! Counts the failure of a group against its nodes: `capacityPolicy.avoidNodes`.
+//! Counts a group's crash or missed deadline against its nodes, for `capacityPolicy.avoidNodes`.
 //!
-//! The [cache](crate::cache::Cache::failure_log_for) counts the pods that a kubelet rejects, and
-//! the groups that Kueue gives up on.
-//! The [suspects](crate::policies::faulty_nodes) follow from both.
+//! The [cache](crate::cache::Cache::failure_log_for) counts two other failures: pods that a kubelet
+//! rejects, and groups that Kueue evicts because they did not start.
+//! [`faulty_nodes`](crate::policies::faulty_nodes) uses all of them to choose the nodes to avoid.
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -12,18 +12,18 @@ use serde_json::json;
 use super::context::GroupContext;
 use super::failure::PodFailure;
 use super::rules;
-use super::snapshot::was_worker_of;
 use crate::model::state::failure_log::{failed_start_among, missed_deadline};
 use crate::model::state::{self, WorkerRecord};
 use crate::model::{Phase, Pod};
 use crate::plan::{OnError, Reason, RecordedFailure, Step};
 use crate::status::patch::patch_failure_log;
 
-/// Returns the write that counts the failure of a group, if a node may be to blame. A missed
-/// deadline leaves no trace in the pods, so it is known only from `detected`.
+/// Returns the write that adds the group's failure to the log of node failures, or `None` if no
+/// node can be at fault. A missed deadline does not show in the pods, so the caller passes it as
+/// `detected`.
 ///
-/// The write must precede the first write to a pod, so that a manager that stops in between leaves
-/// the evidence for the next one. The key is the leader's UID, so a group counts only once.
+/// Run this write before any write to a pod. If the manager stops in between, the next manager can
+/// then still see the failure. The log is keyed by the leader's UID, so a group counts only once.
 // Test: `crash_is_stored_between_the_restart_count_and_the_deletion`.
 pub(super) fn record(
     group: &GroupContext<'_>,
@@ -31,8 +31,9 @@ pub(super) fn record(
     now: Timestamp,
 ) -> Option<Step> {
     let (log, leader) = (group.snapshot.failure_log.as_ref()?, group.leader);
-    // Only the first reconcile that sees a failure counts it, because later ones also see the
-    // crashes that it has caused. Test: `first_crash_counts_once_whatever_the_response`.
+    // Count the failure only in the first reconcile that sees it. Later reconciles also see the
+    // crashes that it caused in other pods, and could blame the wrong node.
+    // Test: `first_crash_counts_once_whatever_the_response`.
     if group.lws.spec.avoid_nodes().is_none()
         || log.failures.contains_key(leader.meta.uid.as_str())
         || leader.is_recreate_pending()
@@ -56,12 +57,13 @@ pub(super) fn record(
     };
     let uid = leader.meta.uid.as_str();
     let intent = patch_failure_log(log, json!({"nodeFailures": {uid: failure}}));
-    // A failed write must not prevent the recovery.
+    // Tolerate an error in this write, so that the group is still recreated.
     Some(Step::new(Reason::NodeBlamed, intent).on_error(OnError::Tolerate))
 }
 
-/// Counts a crash against all nodes. A leader also exits when a worker's GPU fails, so only the
-/// exit of a worker points to a node.
+/// Returns the group's first crash as a failure of all its nodes. If a worker crashed first, also
+/// names that worker's node. A leader's node is never singled out, because a leader also exits when
+/// a worker's GPU fails.
 // Test: `crash_counts_against_every_node_of_the_group`.
 fn crash(group: &GroupContext<'_>) -> Option<NodeFailure> {
     let crashes: Vec<_> = group
@@ -87,8 +89,8 @@ fn crash(group: &GroupContext<'_>) -> Option<NodeFailure> {
     Some(failure)
 }
 
-/// Names a device that a kubelet reports as Unhealthy. That signal has false alarms, so nothing is
-/// decided by it.
+/// Returns the name and node of a device that a kubelet reports as Unhealthy. The result is only
+/// informational, because that signal has false alarms.
 // Test: `unhealthy_device_is_named_but_fails_no_group`.
 fn unhealthy_device(group: &GroupContext<'_>) -> Option<String> {
     let mut pods = group.members();
@@ -101,8 +103,9 @@ fn unhealthy_device(group: &GroupContext<'_>) -> Option<String> {
     })
 }
 
-/// Returns whether a member was deleted, evicted or rejected, is on a lost node or is
-/// unschedulable. The other pods then crash because of that member, and not because of their nodes.
+/// Returns whether a pod of the group was deleted, evicted or rejected, is on a lost node or is
+/// unschedulable. The other pods then crash because that peer is missing, so their nodes are not at
+/// fault.
 // Tests: `crash_with_another_explanation_blames_no_node`,
 // `crash_after_an_unwatched_deletion_blames_no_node`.
 fn lacks_a_peer(group: &GroupContext<'_>) -> bool {
@@ -115,23 +118,20 @@ fn lacks_a_peer(group: &GroupContext<'_>) -> bool {
             || snapshot.lost_nodes.get(pod).is_some()
     };
     group.members().any(is_absent)
-        || snapshot
-            .tombstones
-            .iter()
-            .any(|it| was_worker_of(leader, it))
+        || group.deleted_workers().next().is_some()
         || WorkerRecord::read(leader)
             .is_some_and(|record| !record.matches(&group.first_workers(record.count)))
 }
 
-/// Returns whether all peers that the `crashed` pod needs had started. A process can exit on any
-/// node because it cannot reach a peer that is missing or still pulls its image.
+/// Returns whether all other pods of the group had started when `crashed` exited. If not, the node
+/// is not at fault: a process can exit anywhere because it cannot reach a peer.
 // Test: `crash_with_another_explanation_blames_no_node`.
 fn have_peers_started(group: &GroupContext<'_>, crashed: &Pod) -> bool {
     if group.size() <= 1 || group.starts_alone() {
         return true;
     }
-    // `RecreateGroupAfterStart` postpones an early crash until the peers have started, so only the
-    // worker record shows whether they had started before the crash.
+    // `RecreateGroupAfterStart` acts on an early crash only after all pods have started, so the
+    // current pod phases prove nothing. Use the `started` flag stored on the leader instead.
     // Test: `crash_that_was_postponed_until_the_start_blames_no_node`.
     if group.waits_for_start() {
         return WorkerRecord::read(&group.leader.meta).is_some_and(|record| record.started);

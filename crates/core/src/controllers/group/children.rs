@@ -1,5 +1,5 @@
-//! The objects that a group needs besides its leader: the Service, the PodGroups and the worker
-//! StatefulSet, in that order.
+//! Creates the objects that a group needs besides its leader pod: the Service, the PodGroups and
+//! the worker StatefulSet, in that order.
 
 mod obstacle;
 mod service;
@@ -14,11 +14,11 @@ use crate::plan::{Plan, Step};
 
 /// The pending changes to a group's Service, PodGroups and worker StatefulSet.
 pub(super) struct GroupChildren<'a> {
-    /// The changes that must precede the workers, up to the first obstacle.
+    /// The writes to the Service and PodGroups that must precede the creation of the workers.
     preparations: Vec<Preparation<'a>>,
     /// A warning of the gang scheduling provider.
     gang_warning: Option<Event>,
-    /// A write to a PodGroup that the workers do not wait for.
+    /// An optional write to a PodGroup. The creation of the workers does not wait for it.
     gang_update: Option<Box<Step>>,
     pub workers: Workers,
 }
@@ -30,7 +30,8 @@ enum Preparation<'a> {
     PodGroup(Box<Step>),
 }
 
-/// Checks the prerequisites of the workers, and then the workers.
+/// Decides which writes the group's Service, PodGroups and worker StatefulSet need. Stops at the
+/// first object that cannot be created yet.
 pub(super) fn assess<'a>(group: &GroupContext<'a>, timers: &mut Timers) -> GroupChildren<'a> {
     let mut preparations = Vec::new();
     let unprepared = |preparations, gang_warning, obstacle| GroupChildren {
@@ -59,7 +60,8 @@ pub(super) fn assess<'a>(group: &GroupContext<'a>, timers: &mut Timers) -> Group
         return unprepared(preparations, gang.event, Obstacle::Error(error.into()));
     }
     if group.leader.is_gated() {
-        // The LeaderWorkerSet controller removes the gate, once the Service and PodGroups exist.
+        // Create no workers while the leader has its scheduling gate. The LeaderWorkerSet
+        // controller removes the gate once the Service and PodGroups exist.
         // Test: `gated_leader_gets_only_its_service`.
         return unprepared(preparations, gang.event, Obstacle::Pending);
     }
@@ -77,12 +79,12 @@ impl GroupChildren<'_> {
         matches!(self.workers, Workers::Create(_))
     }
 
-    /// Returns whether a child changes in this reconcile.
+    /// Returns whether this reconcile writes the Service, a required PodGroup or the workers.
     pub(super) fn has_changes(&self) -> bool {
         !self.preparations.is_empty() || self.creates_workers()
     }
 
-    /// Adds the writes, and the events and errors that report an obstacle.
+    /// Adds the writes to `plan`, along with events and errors for objects that cannot be created.
     pub(super) fn emit(self, group: &GroupContext<'_>, plan: &mut Plan) {
         plan.events.extend(service::warning(group));
         plan.events.extend(self.gang_warning);

@@ -1,5 +1,4 @@
-//! The context of every decision in a reconcile: the group, the spec that applies to it, and the
-//! time.
+//! The inputs to every decision about a group: its pods, the spec that applies to it, and the time.
 
 use std::borrow::Cow;
 use std::error::Error as _;
@@ -8,10 +7,10 @@ use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 use lws_api::failure::FailurePolicy;
-use lws_api::leaderworkerset::{LeaderWorkerSetSpec, RestartPolicy, StartupPolicy};
+use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSetSpec, RestartPolicy, StartupPolicy};
 use lws_api::names::{annotation, label};
 
-use super::snapshot::GroupSnapshot;
+use super::snapshot::{GroupSnapshot, was_worker_of};
 use crate::controllers::stored_revisions::{RestoreError, placement_of, restore};
 use crate::gang_scheduling::GroupInput;
 use crate::model::membership::worker_ordinal_of;
@@ -22,7 +21,8 @@ use crate::plan::events::{Action, Event};
 use crate::plan::ownership::ExpectedController;
 use crate::resources::group_size;
 
-/// The maximum requeue delay. Deadlines derive from stored timestamps, which can be arbitrary.
+/// The maximum requeue delay. It is capped because deadlines are computed from stored timestamps,
+/// which can be far in the future.
 const MAX_REQUEUE_DELAY: Duration = Duration::from_secs(24 * 3600);
 
 /// A group whose leader belongs to an existing LeaderWorkerSet.
@@ -36,7 +36,7 @@ pub(super) struct GroupContext<'a> {
 }
 
 impl<'a> GroupContext<'a> {
-    /// Creates a group with the current spec.
+    /// Creates a context that uses the LeaderWorkerSet's current spec.
     pub(super) fn new(
         snapshot: &'a GroupSnapshot,
         lws: &'a Arc<Lws>,
@@ -50,7 +50,8 @@ impl<'a> GroupContext<'a> {
         }
     }
 
-    /// Returns the group with the spec at its leader's revision. Fails if that is malformed.
+    /// Switches to the spec of the leader's revision. Fails if that ControllerRevision is
+    /// malformed.
     pub(super) fn at_revision(mut self) -> Result<Self, PlanError> {
         if let Some(revision) = &self.snapshot.revision {
             let mut spec = restore(self.lws, revision).map_err(|error| restore_error(&error))?;
@@ -59,13 +60,15 @@ impl<'a> GroupContext<'a> {
             self.spec = Cow::Owned(spec);
         }
         if self.lws.unsupported.blocks_recreation() {
-            // The spec has failure handling settings that this version does not support.
+            // Never recreate the group, because this version of lws does not understand the restart
+            // policy or a failure rule.
             self.spec.to_mut().leader_worker_template.restart_policy = Some(RestartPolicy::None);
         }
         Ok(self)
     }
 
-    /// Returns whether the restart policy of the group's revision recreates it after a failure.
+    /// Returns whether the `restartPolicy` of the group's revision recreates the group after a pod
+    /// fails.
     pub(super) fn recreates_on_failure(&self) -> bool {
         self.spec.leader_worker_template.recreates_groups()
     }
@@ -79,7 +82,8 @@ impl<'a> GroupContext<'a> {
         self.lws.spec.failure_policy.as_ref()
     }
 
-    /// Returns whether failures only count once every pod of the group has started.
+    /// Returns whether the group is recreated only after all its pods have started, as with
+    /// `RecreateGroupAfterStart`.
     pub(super) fn waits_for_start(&self) -> bool {
         let annotations = &self.lws.meta.annotations;
         self.spec.leader_worker_template.restart_policy() == RestartPolicy::RecreateGroupAfterStart
@@ -91,7 +95,7 @@ impl<'a> GroupContext<'a> {
         group_size(&self.spec)
     }
 
-    /// Returns the group size that `pod` was created with, or else that of the group's revision.
+    /// Returns the group size in the annotation of `pod`, or else the size in the group's revision.
     pub(super) fn annotated_size(&self, pod: &Pod) -> u32 {
         pod.group_size().unwrap_or_else(|| self.size())
     }
@@ -111,19 +115,33 @@ impl<'a> GroupContext<'a> {
             .filter(|pod| pod.meta.uid == self.leader.meta.uid || self.has_worker(pod))
     }
 
+    /// Returns the last state of this leader's recently deleted workers.
+    pub(super) fn deleted_workers(&self) -> impl Iterator<Item = &'a Pod> {
+        let tombstones = self.snapshot.tombstones.iter();
+        tombstones
+            .filter(|tombstone| was_worker_of(&self.leader.meta, tombstone))
+            .map(|tombstone| &*tombstone.pod)
+    }
+
+    /// Returns whether the set has Hash identity, and the leader's phase is Failed or Succeeded.
+    pub(super) fn has_exited_hash_leader(&self) -> bool {
+        self.leader.is_terminal() && self.lws.spec.group_identity() == GroupIdentity::Hash
+    }
+
     /// Returns whether all pods of the group exist.
     pub(super) fn is_complete(&self) -> bool {
         let size = self.annotated_size(self.leader);
         u32::try_from(self.members().count()).is_ok_and(|members| members >= size)
     }
 
-    /// Returns whether the leader still runs alone, under `startupPolicy: LeaderReady`.
+    /// Returns whether the leader has no workers yet because of `startupPolicy: LeaderReady`.
     pub(super) fn starts_alone(&self) -> bool {
         self.spec.startup_policy() == StartupPolicy::LeaderReady
             && self.snapshot.worker_sts.is_none()
     }
 
-    /// See [`GroupView::are_containers_ready`].
+    /// Returns whether all pods of the group exist and their containers are ready, apart from the
+    /// containers that `failurePolicy` ignores.
     pub(super) fn are_containers_ready(&self) -> bool {
         let members: Vec<_> = self.members().collect();
         GroupView::of_leader(self.leader)
@@ -131,10 +149,10 @@ impl<'a> GroupContext<'a> {
             .are_containers_ready(&members, &self.snapshot.ignored_containers())
     }
 
-    /// Returns the pods that hold the names of the first `count` workers.
+    /// Returns the pods that have the names of workers 1 to `count`, whatever their owner.
     ///
-    /// Owners are ignored: a worker is not lost when it is orphaned, or when the StatefulSet watch
-    /// lags behind the pod watch.
+    /// Owners are ignored so that a worker does not appear to be missing when it is orphaned, or
+    /// when the StatefulSet watch lags behind the pod watch.
     pub(super) fn first_workers(&self, count: usize) -> Vec<&'a Pod> {
         let group = GroupView::new(self.leader, self.snapshot.worker_sts.as_deref());
         let is_among_first = |pod: &&Pod| {
@@ -166,7 +184,8 @@ impl<'a> GroupContext<'a> {
         self.leader.meta.label(label::GROUP_INDEX)
     }
 
-    /// Returns the controller that the group's Service and worker StatefulSet must have.
+    /// Returns the leader pod as the expected controller (owner) of the group's Service and worker
+    /// StatefulSet.
     pub(super) fn controller(&self) -> ExpectedController {
         ExpectedController::of(Kind::Pod, &self.leader.meta)
     }
@@ -191,7 +210,7 @@ impl<'a> GroupContext<'a> {
         Event::warning(self.lws.as_ref(), reason, action, note).related(self.leader.as_ref())
     }
 
-    /// Builds the event for a child that cannot be created.
+    /// Builds the warning that the group's Service or worker StatefulSet cannot be created.
     pub(super) fn failed_create(&self, note: impl Into<String>) -> Event {
         self.warning("FailedCreate", Action::Create, note.into())
     }
@@ -204,7 +223,8 @@ fn restore_error(error: &RestoreError) -> PlanError {
     }
 }
 
-/// The current time, and the earliest time at which a decision can change without a watch event.
+/// The current time, and the shortest requeue delay that any decision in this reconcile has
+/// requested.
 pub(super) struct Timers {
     pub now: Timestamp,
     requeue_after: Option<Duration>,

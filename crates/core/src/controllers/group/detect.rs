@@ -1,13 +1,12 @@
 //! Detects the pod failure, if any, that requires a group to be recreated.
 //!
-//! [`detect`] finds restarts and deletions, under the restart policy of the group's revision.
-//! [`exceeded_deadline`] finds pods that stay unready.
+//! [`detect`] finds container restarts and pod deletions. [`exceeded_deadline`] finds pods that
+//! stay unready for too long.
 
 use std::cmp::Reverse;
 
 use jiff::{SignedDuration, Timestamp};
 use lws_api::failure::{FailureAction, FailurePolicy};
-use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::label;
 
 use super::context::{GroupContext, Timers};
@@ -20,7 +19,8 @@ use crate::model::state::{self, WorkerRecord};
 use crate::model::{GroupView, Lws, Phase, Pod, Uid};
 use crate::plan::PlanError;
 
-/// The number of rejections of one worker that fails a group before it has started.
+/// Under `RecreateGroupAfterStart`, a group that has not started fails once kubelets have rejected
+/// the same worker this many times.
 const REJECTIONS_BEFORE_START: u32 = 3;
 
 /// The result of checking a group for failures.
@@ -28,47 +28,52 @@ const REJECTIONS_BEFORE_START: u32 = 3;
 pub(super) struct Detection<'a> {
     /// The failure that determines what happens to the group.
     pub failed: Option<PodFailure<'a>>,
-    /// Whether a worker was lost, and nothing suggests another cause than an eviction.
+    /// Whether a worker is gone or was replaced, and an eviction is the only apparent cause.
     pub is_only_evicted: bool,
-    /// Whether a failure does not count because the group has not started.
+    /// Whether `RecreateGroupAfterStart` kept the group despite a failure, because some pods have
+    /// not started.
     pub postponed: bool,
-    /// Whether a postponed failure will count once the group has started.
+    /// Whether the group must be checked again, because a failure will count once all its pods have
+    /// started.
     pub needs_recheck: bool,
-    /// The pod UIDs of tombstones that require no action and can be dropped.
+    /// The UIDs of deleted pods that require no action, so the cache can drop their tombstones.
     pub handled_tombstones: Vec<Uid>,
 }
 
 impl Detection<'_> {
-    /// Notes a failure that counts once the group has started.
+    /// Notes a failure that will count only once all pods of the group have started.
     fn postpone(&mut self) {
         self.postponed = true;
         self.needs_recheck = true;
     }
 }
 
-/// Collects the restarts and deletions of the group's pods, and [selects](select) one. Recreating
-/// the group resolves the others too.
+/// Collects the restarts and deletions of the group's pods, and [selects](select) one failure to
+/// act on. Recreating the group resolves all of them.
 ///
-/// A StatefulSet replaces a deleted worker within moments, so there are three sources of evidence:
-/// the existing pods, the [`Tombstone`]s of deletions that this manager has watched, and the
-/// [`WorkerRecord`] for those that it has not.
+/// A StatefulSet replaces a deleted worker within moments, so this checks three sources:
+///
+/// - The existing pods.
+/// - The [`Tombstone`]s, which keep the last state of pods whose deletion this manager watched.
+/// - The [`WorkerRecord`] (the worker UIDs stored on the leader), for deletions that it missed.
 pub(super) fn detect<'a>(group: &GroupContext<'a>) -> Detection<'a> {
     let mut detection = Detection::default();
     if !group.recreates_on_failure() {
         detection.handled_tombstones = group.snapshot.tombstone_uids().collect();
         return detection;
     }
-    // The group is in its backoff, and the pod that failed may be gone by now. Test:
-    // `backoff_continues_without_the_tombstone`.
+    // An earlier failure started the restart backoff. Report the leader's annotation as the
+    // failure, because the pod that failed may be gone by now.
+    // Test: `backoff_continues_without_the_tombstone`.
     if group.leader.is_recreate_pending() {
         detection.failed = Some(PodFailure::new(group.leader, FailureKind::RecreatePending));
         return detection;
     }
-    // An exited Hash leader is the failure, even if its workers have crashed since. An exited
-    // Ordinal leader is deleted by its StatefulSet. Tests:
-    // `eviction_by_the_kubelet_has_the_same_outcome_on_every_rank`,
+    // With Hash identity, report an exited leader as the failure, even if its workers have crashed
+    // since. With Ordinal identity, the StatefulSet deletes an exited leader itself.
+    // Tests: `eviction_by_the_kubelet_has_the_same_outcome_on_every_rank`,
     // `failed_leader_is_left_to_its_stateful_set`.
-    if group.leader.is_terminal() && group.lws.spec.group_identity() == GroupIdentity::Hash {
+    if group.has_exited_hash_leader() {
         detection.failed = Some(leader_exit::failure(group, group.leader));
         return detection;
     }
@@ -76,8 +81,8 @@ pub(super) fn detect<'a>(group: &GroupContext<'a>) -> Detection<'a> {
     let has_started = record.is_some_and(|record| record.started);
     let has_lost_worker =
         record.is_some_and(|record| !record.matches(&group.first_workers(record.count)));
-    // `RecreateGroupAfterStart` keeps a group until all its pods have started. Test:
-    // `after_start_waits_for_a_pending_worker`.
+    // `RecreateGroupAfterStart` does not recreate a group until all its pods have started.
+    // Test: `after_start_waits_for_a_pending_worker`.
     let is_starting = |pod: &Pod| group.waits_for_start() && !has_started && is_pending(group, pod);
 
     let mut failures = Vec::new();
@@ -89,9 +94,9 @@ pub(super) fn detect<'a>(group: &GroupContext<'a>) -> Detection<'a> {
         }
     }
 
-    // A newly elected manager can still hold tombstones from before the group started. They are
-    // ignored if the workers that were recorded at the start still exist. Test:
-    // `tombstone_that_predates_the_record_counts_only_if_failures_before_the_start_do`.
+    // A newly elected manager can still remember pods that were deleted before the group started.
+    // Ignore those deletions if all workers that existed at the start still exist.
+    // Test: `tombstone_that_predates_the_record_counts_only_if_failures_before_the_start_do`.
     let deleted_before_start = group.waits_for_start() && has_started && !has_lost_worker;
     let has_backoff = group
         .lws
@@ -104,15 +109,16 @@ pub(super) fn detect<'a>(group: &GroupContext<'a>) -> Detection<'a> {
         if deleted_before_start || !belongs_to_group(group, tombstone) {
             detection.handled_tombstones.push(pod.meta.uid.clone());
         } else if pod.is_rejected && has_backoff && group.waits_for_start() && record.is_none() {
-            // A kubelet keeps rejecting a worker, so the group never starts. It fails after a few
-            // rejections, or it would never back off. The tombstone stays, because the next
-            // rejection continues its count. Test:
-            // `group_that_has_not_started_fails_at_the_third_rejection_of_a_worker`.
+            // If a kubelet keeps rejecting a worker, the group never starts and would never back
+            // off. So fail the group after a few rejections. Keep the tombstone, because it counts
+            // the rejections.
+            // Test: `group_that_has_not_started_fails_at_the_third_rejection_of_a_worker`.
             if tombstone.rejections >= REJECTIONS_BEFORE_START {
                 failures.push(deletion(group, pod));
             }
         } else if is_starting(pod) {
-            // The replacement starts with the rest of the group, so this deletion never counts.
+            // The group is still starting, so the replacement pod can join it. Do not count this
+            // deletion as a failure, now or later.
             // Test: `after_start_counts_a_deleted_worker_unless_it_was_replaced`.
             detection.postponed = true;
             detection.handled_tombstones.push(pod.meta.uid.clone());
@@ -123,15 +129,17 @@ pub(super) fn detect<'a>(group: &GroupContext<'a>) -> Detection<'a> {
     }
 
     if has_lost_worker {
-        // After a crash, the group is not worth keeping until its budget has room. Test:
-        // `group_that_is_unready_or_has_crashed_is_deleted`.
+        // A group that was only evicted may keep serving until its disruption budget allows a
+        // recreation. A group in which a pod also crashed is recreated without that wait.
+        // Test: `group_that_is_unready_or_has_crashed_is_deleted`.
         detection.is_only_evicted = failures.iter().all(|failure| {
             failure.kind == FailureKind::Deleted
                 && failure.restart.is_none()
                 && failure.action == FailureAction::RecreateGroupAndIgnoreMaxRestarts
         });
-        // If the workers were recorded before `RecreateGroupAfterStart` applied, the group may
-        // still be starting. The loss then counts only after the start, as that policy requires.
+        // Under `RecreateGroupAfterStart`, count the missing worker only once the group has
+        // started. A starting group has stored worker UIDs only if that policy was enabled after
+        // they were stored.
         // Test: `worker_lost_before_the_group_started_waits_for_the_start`.
         if is_starting(group.leader) {
             detection.postpone();
@@ -141,8 +149,9 @@ pub(super) fn detect<'a>(group: &GroupContext<'a>) -> Detection<'a> {
                 ..PodFailure::new(group.leader, FailureKind::WorkerLost)
             }];
         } else if failures.is_empty() {
-            // The worker record is the last resort, because it shows neither which worker was lost
-            // nor why. Test: `tombstone_of_a_recorded_worker_names_the_failed_pod`.
+            // Report the mismatch of the stored worker UIDs only if no other failure was found,
+            // because it shows neither which worker is gone nor why.
+            // Test: `tombstone_of_a_recorded_worker_names_the_failed_pod`.
             failures.push(PodFailure::new(group.leader, FailureKind::WorkerLost));
         }
     }
@@ -150,9 +159,9 @@ pub(super) fn detect<'a>(group: &GroupContext<'a>) -> Detection<'a> {
     detection
 }
 
-/// Returns whether a lost worker is assumed to have been evicted, which would explain the crashes
-/// among `failures`. This applies under a `disruptionPolicy`, because an eviction that no manager
-/// watched leaves no other trace.
+/// Returns whether to assume that a missing worker was evicted, and that this caused the crashes in
+/// `failures`. True if the set has a `disruptionPolicy` and no deletion was observed, because an
+/// eviction leaves no trace if no manager was running.
 // Test: `worker_that_is_lost_unseen_under_a_disruption_policy_is_not_counted`.
 fn may_be_unseen_eviction(group: &GroupContext<'_>, failures: &[PodFailure<'_>]) -> bool {
     group.lws.spec.disruption_policy.is_some()
@@ -161,8 +170,9 @@ fn may_be_unseen_eviction(group: &GroupContext<'_>, failures: &[PodFailure<'_>])
             .all(|failure| failure.kind != FailureKind::Deleted)
 }
 
-/// Returns the failures of existing pods. Workers of a previous leader are ignored, or their
-/// termination would recreate every replacement group.
+/// Returns the container restarts and ongoing deletions of the group's existing pods. Workers of a
+/// previous leader are ignored, because their termination would otherwise recreate every
+/// replacement group.
 // Test: `worker_of_the_previous_leader_is_ignored`.
 fn existing_pod_failures<'a>(group: &GroupContext<'a>) -> Vec<PodFailure<'a>> {
     let workers = group
@@ -190,7 +200,8 @@ fn deletion<'a>(group: &GroupContext<'_>, pod: &'a Pod) -> PodFailure<'a> {
     }
 }
 
-/// Returns the most severe container restart of `pod` as a failure, unless all are ignored.
+/// Returns the most severe container restart of `pod` as a failure, or `None` if every restart is
+/// ignored.
 fn restart<'a>(group: &GroupContext<'_>, pod: &'a Pod) -> Option<PodFailure<'a>> {
     if !pod.has_restarted() {
         return None;
@@ -204,11 +215,12 @@ fn restart<'a>(group: &GroupContext<'_>, pod: &'a Pod) -> Option<PodFailure<'a>>
     })
 }
 
-/// Selects the failure to act on: the one with the most severe action, and of those the earliest.
+/// Selects the failure with the most severe action, and the earliest one if several tie. Crashes
+/// that follow an eviction are left out.
 ///
 /// For example, a node drain evicts worker 1 at 10:00:00, and the leader crashes at 10:00:05
 /// because it lost its peer. The eviction is selected even if a rule maps the leader's exit code to
-/// `FailGroup`. Had the leader crashed at 09:59:55, that rule would apply.
+/// `FailGroup`. If the leader had crashed at 09:59:55, that rule would apply.
 fn select<'a>(
     group: &GroupContext<'a>,
     mut failures: Vec<PodFailure<'a>>,
@@ -216,15 +228,17 @@ fn select<'a>(
     if failures.is_empty() {
         return None;
     }
-    // The kubelet does not delete a pod that it evicts, so others can crash before the deletion.
+    // Treat a pod that a kubelet evicted as deleted. The kubelet only marks it as Failed, so its
+    // peers can crash before the pod is really deleted.
     // Test: `crash_counts_only_if_it_precedes_an_eviction`.
     let evicted = group
         .members()
         .filter(|pod| pod.is_terminal() && pod.conditions.is_disrupted());
     failures.extend(evicted.map(|pod| deletion(group, pod)));
 
-    // Crashes after a disruption are its consequence, and must not override its action. Test:
-    // `crash_counts_only_if_it_precedes_an_eviction`.
+    // Drop the crashes that followed the first eviction or preemption. They are only its
+    // consequence, so they must not select a more severe action.
+    // Test: `crash_counts_only_if_it_precedes_an_eviction`.
     let first_disruption = failures
         .iter()
         .filter(|failed| failed.is_disruption())
@@ -233,9 +247,9 @@ fn select<'a>(
     if let Some(disrupted_at) = first_disruption {
         failures.retain(|failed| match (failed.kind, failed.time(), disrupted_at) {
             (FailureKind::Restarted, Some(crashed), Some(disrupted)) => crashed < disrupted,
-            // Without both times, the crash is assumed to be the later one, so that a disruption
-            // cannot use up `maxGroupRestarts` or fail the group for good. Test:
-            // `crash_is_the_consequence_of_an_eviction_if_either_has_no_time`.
+            // If either time is unknown, assume that the crash came later. An eviction must not use
+            // up `maxGroupRestarts` or trigger a `FailGroup` rule.
+            // Test: `crash_is_the_consequence_of_an_eviction_if_either_has_no_time`.
             (FailureKind::Restarted, _, _) => false,
             _ => true,
         });
@@ -254,8 +268,8 @@ fn belongs_to_group(group: &GroupContext<'_>, tombstone: &Tombstone) -> bool {
         && was_worker_of(&group.leader.meta, tombstone)
 }
 
-/// Returns whether a member is missing or Pending. `failed` counts as a member even if it is gone,
-/// unless a pod of the same name has replaced it.
+/// Returns whether a pod of the group is missing or Pending. The `failed` pod counts as present
+/// even if it was deleted, unless a pod of the same name has replaced it.
 fn is_pending(group: &GroupContext<'_>, failed: &Pod) -> bool {
     let size = group.annotated_size(failed);
     let mut members: Vec<_> = group.members().collect();
@@ -266,13 +280,14 @@ fn is_pending(group: &GroupContext<'_>, failed: &Pod) -> bool {
         || members.iter().any(|pod| pod.phase == Phase::Pending)
 }
 
-/// Returns the pod that exceeded a deadline and since when the group is unready, or else requeues
-/// for the time at which the current deadline expires. The startup deadline applies until the group
-/// has been ready once, and the unready deadline from then on.
+/// If the group has missed a deadline, returns the pod that has been unready longest and the time
+/// since which the group is unready. Otherwise requeues for the expiry of the deadline.
+/// `startupDeadlineSeconds` applies until the group is first ready, and `unreadyDeadlineSeconds`
+/// afterward.
 ///
-/// Both use the readiness of the containers that are not ignored. The pod condition `Ready` also
-/// depends on readiness gates and the node's heartbeat, so with it a control plane outage could
-/// cause every group to be recreated.
+/// Both deadlines check container readiness instead of the pod's `Ready` condition. That condition
+/// also depends on readiness gates and node heartbeats, so a control plane outage could otherwise
+/// recreate every group.
 pub(super) fn exceeded_deadline<'a>(
     group: &GroupContext<'a>,
     timers: &mut Timers,
@@ -286,14 +301,14 @@ pub(super) fn exceeded_deadline<'a>(
     let (kind, seconds, since, start) = if state::was_ready(&group.leader.meta) {
         let seconds = policy.unready_deadline_seconds()?;
         let since = unready_since(group, timers.now)?;
-        // A group that has waited for a lost node gets the whole period once that node is back.
+        // If a node of the group was lost and has returned, restart the deadline from its return.
         // Test: `unready_deadline_waits_for_a_lost_node_and_starts_again_when_it_returns`.
         let start = since.max(group.snapshot.nodes_ready_since.unwrap_or(since));
         (FailureKind::UnreadyDeadline, seconds, since, start)
     } else {
-        // With `startupPolicy: LeaderReady`, a leader that hangs never gets workers, so its startup
-        // deadline runs without waiting for them. Tests:
-        // `startup_deadline_waits_for_missing_workers`,
+        // The startup deadline runs only once all pods exist. The exception is
+        // `startupPolicy: LeaderReady`, where a leader that hangs never gets workers.
+        // Tests: `startup_deadline_waits_for_missing_workers`,
         // `startup_deadline_covers_a_leader_that_starts_before_its_workers`.
         if !group.starts_alone() && !group.is_complete() {
             return None;
@@ -308,7 +323,8 @@ pub(super) fn exceeded_deadline<'a>(
     Some((PodFailure::new(pod, kind), since))
 }
 
-/// Returns the start of the unready deadline, if that deadline is running.
+/// Returns the time from which `unreadyDeadlineSeconds` counts, or `None` if that deadline is not
+/// running.
 pub(super) fn unready_since(group: &GroupContext<'_>, now: Timestamp) -> Option<Timestamp> {
     let policy = group.failure_policy()?;
     if policy.unready_deadline_seconds().is_none() || !state::was_ready(&group.leader.meta) {
@@ -318,26 +334,29 @@ pub(super) fn unready_since(group: &GroupContext<'_>, now: Timestamp) -> Option<
     GroupView::of_leader(group.leader).unready_since(group.members(), &ignored, now)
 }
 
-/// Returns whether the group has a lost node and either `nodeLost` handles it or the group cannot
-/// be replaced. The deadlines do not apply in either case.
-// Tests:
-// `deadline_waits_for_a_lost_node_that_the_policy_handles_or_that_blocks_a_replacement`, `deadline_waits_for_a_lost_pool`.
+/// Returns whether the deadlines are suspended because a pod of the group is on a lost node. They
+/// are suspended if `failurePolicy.nodeLost` handles the loss, or if a replacement group could not
+/// start.
+// Tests: `deadline_waits_for_a_lost_node_that_the_policy_handles_or_that_blocks_a_replacement`,
+// `deadline_waits_for_a_lost_pool`.
 fn awaits_node(group: &GroupContext<'_>, policy: &FailurePolicy) -> bool {
     let nodes = &group.snapshot.lost_nodes;
     let template = &group.spec.leader_worker_template;
     let is_handled = policy.node_lost_after_seconds(template).is_some();
-    let can_move = |pod: &Pod| {
+    let can_run_elsewhere = |pod: &Pod| {
         nodes.cluster_stable_since.is_some()
             && group.snapshot.pools.of(pod).usable_since().is_some()
     };
     group.members().any(|pod| {
-        LostPod::find(group.snapshot, pod)
-            .is_some_and(|lost| is_handled || !can_move(pod) || lost.blocks_replacement(group.lws))
+        LostPod::find(group.snapshot, pod).is_some_and(|lost| {
+            is_handled || !can_run_elsewhere(pod) || lost.blocks_replacement(group.lws)
+        })
     })
 }
 
-/// Returns an error for each failed worker whose leader cannot be determined. Such pods were
-/// created by hand and have no revision, so the restart policy of the current spec applies.
+/// Returns an error for each failed worker whose leader cannot be determined. Such a pod was
+/// created by hand and has no revision, so the current `restartPolicy` decides whether its failure
+/// matters.
 pub(super) fn missing_leader_errors(snapshot: &GroupSnapshot, lws: &Lws) -> Vec<PlanError> {
     if !lws.spec.leader_worker_template.recreates_groups() {
         return Vec::new();
@@ -345,11 +364,8 @@ pub(super) fn missing_leader_errors(snapshot: &GroupSnapshot, lws: &Lws) -> Vec<
     snapshot
         .workers
         .iter()
-        .filter(|pod| has_failed(pod) && leader_name(pod).is_none())
+        .filter(|pod| pod.meta.is_terminating() || pod.has_restarted())
+        .filter(|pod| leader_name(pod).is_none())
         .map(|pod| PlanError::new(format!("parsing pod name for pod {}", pod.key().name)))
         .collect()
-}
-
-fn has_failed(pod: &Pod) -> bool {
-    pod.meta.is_terminating() || pod.has_restarted()
 }

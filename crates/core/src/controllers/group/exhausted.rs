@@ -1,4 +1,5 @@
-//! Terminates, retains and finalizes the groups that may not be recreated any more.
+//! Handles an *exhausted* group: one that exceeded `maxGroupRestarts` or matched a `FailGroup`
+//! rule. Its pods are deleted, but a finalizer keeps the pod objects so that no replacement starts.
 
 use jiff::Timestamp;
 use lws_api::leaderworkerset::GroupIdentity;
@@ -14,20 +15,22 @@ use crate::model::state::RestartCounts;
 use crate::model::{Deployment, FOREGROUND_FINALIZER, Lws, Pod, StatefulSet, state};
 use crate::plan::{PlanError, PodFailureCause, Reason, Step};
 
-/// The next action on an [exhausted](Pod::is_exhausted) group.
+/// The next action on a group that is [exhausted](Pod::is_exhausted) (may not restart again).
 pub(super) enum Exhausted<'a> {
-    /// The leader is marked but not deleted, because [`terminate`] was interrupted.
+    /// Delete the leader. It is already annotated as exhausted, but [`terminate`] was interrupted.
     FinishTerminating,
-    /// The user requested recovery, or a rollout or scale-down removes the group.
+    /// Remove the finalizers, because the user requested recovery, or a rollout or scale-down
+    /// removes the group.
     Finalize {
-        /// The restart counts without that of the group, unless they stay as they are.
+        /// The restart counts to store, with this group's count removed. `None` if no write is
+        /// needed.
         counts: Option<RestartCounts>,
         retained: Vec<&'a Pod>,
     },
 }
 
-/// Decides what an exhausted group needs, if anything. If the leader workload no longer owns the
-/// leader, the group can be finalized but is never deleted.
+/// Returns the next action on an exhausted group, if any. If the set's StatefulSet or ReplicaSet no
+/// longer owns the leader, this can remove finalizers but never deletes the leader.
 // Test: `exhausted_leader_with_another_owner_is_not_deleted`.
 pub(super) fn assess<'a>(group: &GroupContext<'a>) -> Result<Option<Exhausted<'a>>, PlanError> {
     let (snapshot, lws, leader) = (group.snapshot, group.lws, group.leader);
@@ -40,17 +43,18 @@ pub(super) fn assess<'a>(group: &GroupContext<'a>) -> Result<Option<Exhausted<'a
     };
     if blocks_workload_deletion(snapshot, lws) || is_obsolete(snapshot, lws, leader)? {
         return Ok(match lws.spec.group_identity() {
-            // The LeaderWorkerSet controller prunes the restart count.
+            // The LeaderWorkerSet controller removes this group's restart count.
             GroupIdentity::Ordinal => finalize(None),
-            // Clear the restart count, which a later leader would inherit. Malformed counts must
-            // not block the finalization. Test: `finalize_clears_the_restart_count`.
+            // Clear the restart count, because a later leader would inherit it. If the counts are
+            // malformed, remove the finalizers anyway.
+            // Test: `finalize_clears_the_restart_count`.
             GroupIdentity::Hash => finalize(cleared_counts(group).unwrap_or_default()),
         });
     }
     let is_terminating = leader.meta.is_terminating();
-    // If the leader has not been deleted yet, a recovery request waits for that deletion.
-    // Finalizing the group first would leave its failed pods in place. Test:
-    // `interrupted_exhaustion_is_resumed`.
+    // Act on a recovery request only once the leader is terminating. Removing the finalizers
+    // earlier would leave the failed pods running.
+    // Test: `interrupted_exhaustion_is_resumed`.
     if is_terminating && state::is_recovery_requested(&leader.meta) {
         return Ok(finalize(cleared_counts(group)?));
     }
@@ -60,7 +64,8 @@ pub(super) fn assess<'a>(group: &GroupContext<'a>) -> Result<Option<Exhausted<'a
     Ok(None)
 }
 
-/// Returns the restart counts without that of the leader's group, or `None` if it has none.
+/// Returns the set's restart counts with this group's count removed, or `None` if the group has no
+/// count.
 fn cleared_counts(group: &GroupContext<'_>) -> Result<Option<RestartCounts>, PlanError> {
     let mut counts = group.restart_counts()?;
     if !counts.clear(group.leader.meta.label(label::REVISION), group.index()) {
@@ -70,7 +75,7 @@ fn cleared_counts(group: &GroupContext<'_>) -> Result<Option<RestartCounts>, Pla
 }
 
 /// Annotates the leader as exhausted, adds the finalizer to all pods and deletes the leader. The
-/// annotation comes first so that an interrupted sequence is resumed.
+/// annotation is written first, so that the next reconcile can resume an interrupted sequence.
 // Test: `interrupted_exhaustion_is_resumed`.
 pub(super) fn terminate(
     group: &GroupContext<'_>,
@@ -93,7 +98,8 @@ pub(super) fn terminate(
     steps
 }
 
-/// Marks the leader as exhausted, and discards a recovery request that predates the exhaustion.
+/// Adds the exhausted annotation and the finalizer to the leader. Also removes a recovery request
+/// that was made before the group became exhausted.
 // Test: `exhaustion_annotates_the_leader_and_adds_finalizers_before_the_deletion`.
 fn mark_exhausted(leader: &Pod) -> Option<Step> {
     let is_marked = leader.is_exhausted();
@@ -113,8 +119,8 @@ fn mark_exhausted(leader: &Pod) -> Option<Step> {
     Some(steps::patch_pod(leader, body, Reason::LimitReached))
 }
 
-/// Returns whether a worker needs the finalizer. The API server rejects new finalizers on
-/// terminating pods.
+/// Returns whether `pod` is a worker that still needs the finalizer. Terminating pods are skipped,
+/// because the API server rejects new finalizers on them.
 // Test: `exhaustion_annotates_the_leader_and_adds_finalizers_before_the_deletion`.
 fn is_retainable(group: &GroupContext<'_>, pod: &Pod) -> bool {
     pod.meta.uid != group.leader.meta.uid
@@ -133,8 +139,9 @@ fn members<'a>(snapshot: &'a GroupSnapshot, leader: &'a Pod) -> impl Iterator<It
         .filter(move |pod: &&Pod| pod.meta.label(label::REVISION) == revision)
 }
 
-/// Returns the pods to finalize. The leader is last, or its replacement would start while the old
-/// workers still hold their names.
+/// Returns the pods that have the exhausted-group finalizer, in the order in which to remove it.
+/// The leader is last, so that its replacement does not start while the old workers still have
+/// their names.
 // Test: `recovery_clears_the_count_and_finalizes_the_leader_last`.
 pub(super) fn retained_pods(snapshot: &GroupSnapshot) -> Vec<&Pod> {
     let Some(leader) = snapshot.leader.as_deref() else {
@@ -147,8 +154,9 @@ pub(super) fn retained_pods(snapshot: &GroupSnapshot) -> Vec<&Pod> {
         .collect()
 }
 
-/// Returns the retained pods that have no exhausted leader, for example because a user removed the
-/// leader's finalizers. They could never be recovered, and would block the replacement group.
+/// Returns the pods that have the exhausted-group finalizer although their leader is gone or not
+/// exhausted. This happens if a user removes the leader's finalizer by hand. These pods must be
+/// released, or they would block the replacement group forever.
 // Test: `workers_are_finalized_when_their_exhausted_leader_is_gone`.
 pub(super) fn abandoned_pods(snapshot: &GroupSnapshot) -> Vec<&Pod> {
     if snapshot.leader.as_deref().is_some_and(Pod::is_exhausted) {
@@ -167,8 +175,9 @@ fn is_retained(pod: &Pod) -> bool {
     pod.meta.has_finalizer(EXHAUSTED_FINALIZER)
 }
 
-/// Returns whether the foreground deletion of the leader's workload waits for this group. The
-/// workload cannot be recreated until then, which keeps all other groups down.
+/// Returns whether the leaders' StatefulSet, Deployment or ReplicaSet is in a foreground deletion,
+/// which waits for this group's pods. The workload cannot be recreated until they are gone, so all
+/// other groups would stay down.
 // Test: `only_foreground_deletion_of_the_leader_workload_finalizes_the_group`.
 fn blocks_workload_deletion(snapshot: &GroupSnapshot, lws: &Lws) -> bool {
     let workloads = [
@@ -207,9 +216,10 @@ fn is_obsolete(snapshot: &GroupSnapshot, lws: &Lws, leader: &Pod) -> Result<bool
     }
 }
 
-/// Returns whether the group is outdated, already replaced, or in excess of `spec.replicas`.
-// Tests:
-// `exhausted_group_is_finalized_if_its_revision_is_old_or_others_fill_all_slots`, `exhausted_group_is_kept_if_the_deployment_names_no_revision`.
+/// Returns whether an exhausted group with Hash identity has an old revision, has been replaced, or
+/// exceeds `spec.replicas`.
+// Tests: `exhausted_group_is_finalized_if_its_revision_is_old_or_others_fill_all_slots`,
+// `exhausted_group_is_kept_if_the_deployment_names_no_revision`.
 fn is_hash_group_obsolete(
     snapshot: &GroupSnapshot,
     lws: &Lws,
@@ -224,8 +234,8 @@ fn is_hash_group_obsolete(
         || is_surplus(&snapshot.leaders, leader, replicas)
 }
 
-/// Returns whether the group is beyond the replicas, or outdated and at or above the partition.
-/// Fails if its index is malformed.
+/// Returns whether the leader StatefulSet would remove or update this group: its index is beyond
+/// `replicas`, or it is outdated and at or above the partition. Fails if the index is malformed.
 // Tests: `scale_down_or_rollout_finalizes_the_group`,
 // `exhausted_group_is_finalized_only_once_its_stateful_set_would_replace_it`.
 fn is_ordinal_group_obsolete(
@@ -242,12 +252,12 @@ fn is_ordinal_group_obsolete(
     })?;
     let index = i64::from(index);
     let revision = leader_sts.meta.label(label::REVISION);
-    // Until the StatefulSet controller has seen the last write, only the revision label counts,
-    // because the status may describe an earlier template. Test:
-    // `exhausted_group_is_finalized_only_once_its_stateful_set_would_replace_it`.
+    // Use the StatefulSet's status only if its `observedGeneration` is current, because it may
+    // describe an earlier template. Until then, compare only the revision labels.
+    // Test: `exhausted_group_is_finalized_only_once_its_stateful_set_would_replace_it`.
     let is_outdated = (!revision.is_empty() && revision != leader.meta.label(label::REVISION))
         || (leader_sts.is_observed() && leader_sts.supersedes(&leader.meta));
-    // With `OnDelete`, the StatefulSet's own partition does not control the rollout.
+    // An `OnDelete` StatefulSet has no partition of its own, so use that of the LeaderWorkerSet.
     let partition = if leader_sts.on_delete {
         lws.spec.partition()
     } else {

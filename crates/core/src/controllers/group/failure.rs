@@ -1,5 +1,5 @@
-//! A pod failure as it is detected, and as it is reported in the status. In between, the leader can
-//! store it as a [`RecordedFailure`](crate::plan::RecordedFailure).
+//! Describes a detected pod failure, and converts it to an entry of `status.recentFailures`. The
+//! form that is stored on the leader is [`RecordedFailure`](crate::plan::RecordedFailure).
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -10,7 +10,7 @@ use crate::model::state::recent_failures::truncate;
 use crate::model::{Lws, Pod, Restart, state};
 use crate::plan::{PodFailureCause, PodFailureKind};
 
-/// The failure of one pod, before the failure policy has selected an action for it.
+/// The failure of one pod, and the action that `failurePolicy` selects for it.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct PodFailure<'a> {
     /// The pod, or its last observed state if it was deleted.
@@ -35,9 +35,10 @@ pub(super) enum FailureKind {
     Deleted,
     /// A leader reached the phase Failed or Succeeded.
     Terminal,
-    /// An earlier failure annotated the leader for recreation once the restart backoff has passed.
+    /// An earlier failure annotated the leader, so the group is recreated once the restart backoff
+    /// ends.
     RecreatePending,
-    /// A worker in the leader's [`WorkerRecord`](crate::model::state::WorkerRecord) is gone.
+    /// A worker is gone or was replaced: the workers no longer match the UIDs stored on the leader.
     WorkerLost,
 }
 
@@ -53,7 +54,7 @@ impl FailureKind {
 }
 
 impl<'a> PodFailure<'a> {
-    /// Creates a failure with the default action, to which `failurePolicy.rules` do not apply.
+    /// Creates a failure with the default action, without consulting `failurePolicy.rules`.
     pub(super) fn new(pod: &'a Pod, kind: FailureKind) -> Self {
         Self {
             pod,
@@ -68,7 +69,7 @@ impl<'a> PodFailure<'a> {
         self.kind == FailureKind::Deleted && self.pod.conditions.is_disrupted()
     }
 
-    /// Returns the time of a restart or a disruption.
+    /// Returns when the container exited, or when the pod was evicted or preempted.
     pub(super) fn time(&self) -> Option<Timestamp> {
         match self.kind {
             FailureKind::Restarted => self.restart?.finished,
@@ -96,7 +97,8 @@ impl<'a> PodFailure<'a> {
             _ => self.restart.cloned(),
         };
         let node = match self.kind {
-            // The leader stands in for an unknown worker, so its node is not at fault.
+            // It is unknown which worker is gone, and `pod` is the leader. Report no node, because
+            // the leader's node is not at fault.
             FailureKind::WorkerLost => Box::default(),
             _ => pod.node.clone(),
         };
@@ -110,8 +112,8 @@ impl<'a> PodFailure<'a> {
     }
 }
 
-/// Builds the entry for `status.recentFailures`. `observed` is the time of the failure, unless a
-/// container reported a plausible one.
+/// Builds the entry for `status.recentFailures`. The entry uses the container's exit time if that
+/// is plausible, and otherwise `observed`.
 pub(super) fn status_entry(
     lws: &Lws,
     leader: &Pod,
@@ -123,7 +125,8 @@ pub(super) fn status_entry(
         text => Some(text.to_owned()),
     };
     let restart = cause.container.as_ref();
-    // A time before the leader's creation or after `observed` comes from a node with a wrong clock.
+    // Ignore an exit time before the leader's creation or after `observed`, because the node's
+    // clock must be wrong.
     let lifetime = leader.meta.creation_timestamp.unwrap_or_default()..=observed;
     let time = match restart.and_then(|restart| restart.finished) {
         Some(time) if cause.kind == PodFailureKind::Restarted && lifetime.contains(&time) => time,

@@ -1,9 +1,8 @@
-//! Finishes the removal of a group while a finalizer of another program keeps its worker
-//! StatefulSet.
+//! Finishes the removal of a group whose worker StatefulSet is held by another program's finalizer.
 //!
-//! The propagation policy of a DELETE replaces that of an earlier one, even if the object is
-//! already terminating. A second deletion can therefore start or end the garbage collector's wait,
-//! and leaves the other program's finalizer in place.
+//! This works by deleting a terminating object again with a different propagation policy, which
+//! replaces the earlier policy. The garbage collector then starts deleting the dependents, or stops
+//! waiting for them. The other program's finalizer stays in place.
 
 use std::time::Duration;
 
@@ -15,21 +14,22 @@ use crate::model::{FOREGROUND_FINALIZER, Kind, Lws, Pod, StatefulSet};
 use crate::plan::ownership::is_worker_sts;
 use crate::plan::{OnError, Reason, Step};
 
-/// The interval at which a StatefulSet that still owns claims is checked again. A change of a claim
-/// triggers no reconcile of the group.
+/// How often to recheck a StatefulSet that still owns PersistentVolumeClaims. Polling is needed
+/// because a change to a claim does not trigger a reconcile of the group.
 const CLAIMS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A terminating object that is deleted again, with the other propagation policy.
+/// A terminating object that must be deleted again, with a different propagation policy.
 pub(super) enum StalledDeletion<'a> {
-    /// A StatefulSet that was deleted in the background. Its pods would run until it is gone.
+    /// A worker StatefulSet that was deleted in the background. It is deleted again in the
+    /// foreground, because its pods would otherwise keep running.
     Workers(&'a StatefulSet),
-    /// A Hash leader that was deleted in the foreground. It would remain until its StatefulSet is
-    /// gone, and block its replacement, which does not need either name.
+    /// A leader with Hash identity that was deleted in the foreground. It is deleted again in the
+    /// background, because it would otherwise wait for its StatefulSet and block its replacement.
     Leader(&'a Lws, &'a Pod),
 }
 
-/// Returns the deletions that are due. This applies whatever the group's verdict, because the
-/// StatefulSet may be that of an earlier leader, and the LeaderWorkerSet may be gone.
+/// Returns the terminating objects that must be deleted again. This runs in every reconcile,
+/// because the StatefulSet may belong to an earlier leader, and the LeaderWorkerSet may be gone.
 pub(super) fn stalled_deletions<'a>(
     snapshot: &'a GroupSnapshot,
     timers: &mut Timers,
@@ -39,8 +39,9 @@ pub(super) fn stalled_deletions<'a>(
         if !is_worker_sts_held_by_finalizer(sts) || !has_abandoned_workers(snapshot, sts) {
             continue;
         }
-        // A foreground deletion would take the claims along. Test:
-        // `worker_sts_is_not_deleted_again_while_that_would_delete_claims`.
+        // Wait while the StatefulSet owns PersistentVolumeClaims, because a foreground deletion
+        // would delete them too.
+        // Test: `worker_sts_is_not_deleted_again_while_that_would_delete_claims`.
         if snapshot.terminating_with_claims.contains(&sts.meta.uid) {
             timers.requeue(CLAIMS_INTERVAL);
         } else {
@@ -56,8 +57,8 @@ pub(super) fn stalled_deletions<'a>(
 }
 
 impl StalledDeletion<'_> {
-    /// Builds the deletion. The object must be unchanged, because it may be orphaning its
-    /// dependents by now.
+    /// Builds the second deletion. It requires an unchanged object, so that it cannot override a
+    /// later deletion with `--cascade=orphan`.
     pub(super) fn steps(&self, lws: Option<&Lws>) -> impl Iterator<Item = Step> + use<> {
         let steps = match self {
             Self::Workers(sts) => {
@@ -75,7 +76,8 @@ impl StalledDeletion<'_> {
     }
 }
 
-/// Returns whether `sts` is a deleted worker StatefulSet that only another program keeps.
+/// Returns whether `sts` is a terminating worker StatefulSet that is held only by another program's
+/// finalizer.
 // Test: `only_a_worker_sts_that_nothing_but_another_program_keeps_is_deleted_again`.
 fn is_worker_sts_held_by_finalizer(sts: &StatefulSet) -> bool {
     let meta = &sts.meta;
@@ -85,7 +87,8 @@ fn is_worker_sts_held_by_finalizer(sts: &StatefulSet) -> bool {
 }
 
 /// Returns whether `sts` has a pod that is not terminating, although its leader has exited or is
-/// gone. The workers of a running leader may be serving, and could not be replaced.
+/// gone. Returns false while the leader runs, because its workers may be serving and could not be
+/// replaced.
 // Test: `workers_stop_once_their_leader_has_exited`.
 fn has_abandoned_workers(snapshot: &GroupSnapshot, sts: &StatefulSet) -> bool {
     if let Some(leader) = &snapshot.leader
@@ -100,17 +103,20 @@ fn has_abandoned_workers(snapshot: &GroupSnapshot, sts: &StatefulSet) -> bool {
         .any(|pod| pod.meta.is_controlled_by(&sts.meta.uid) && !pod.meta.is_terminating())
 }
 
-/// Returns an exited Hash leader whose foreground deletion waits for a StatefulSet without pods.
-// Tests:
-// `exited_hash_leader_does_not_wait_for_a_worker_sts_without_pods`, `hash_leader_is_not_deleted_again_while_it_has_another_reason_to_remain`.
+/// Returns the leader if it has Hash identity, has exited, and its foreground deletion waits only
+/// for an empty worker StatefulSet.
+// Tests: `exited_hash_leader_does_not_wait_for_a_worker_sts_without_pods`,
+// `hash_leader_is_not_deleted_again_while_it_has_another_reason_to_remain`.
 fn waiting_leader(snapshot: &GroupSnapshot) -> Option<&Pod> {
     let leader = snapshot.leader.as_deref()?;
     let sts = snapshot.owned_worker_sts()?;
-    // The foreground deletion of a LeaderWorkerSet is meant to wait for all of its objects.
+    // If the LeaderWorkerSet itself is terminating, leave the leader alone. A foreground deletion
+    // of the set is meant to wait for all its objects.
     if snapshot.owning_lws()?.meta.is_terminating() || !is_worker_sts_held_by_finalizer(sts) {
         return None;
     }
-    // The API server ignores a second deletion during the grace period.
+    // Act only after the leader's grace period, because the API server ignores a second deletion
+    // until then.
     let is_waiting =
         leader.awaits_only_finalizers && leader.meta.has_finalizer(FOREGROUND_FINALIZER);
     let has_workers = snapshot

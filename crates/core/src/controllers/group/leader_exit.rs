@@ -1,8 +1,11 @@
 //! Handles a leader that has *exited* (its phase is Failed or Succeeded) like a failed worker.
 //!
-//! The usual cause is an eviction by the kubelet, for example for the size limit of an `emptyDir`.
-//! A ReplicaSet keeps such a leader, so a Hash group fails as any other does. A StatefulSet deletes
-//! it at once, so the gated replacement of an Ordinal leader inherits the failure from a tombstone.
+//! The usual cause is an eviction by the kubelet, for example because an `emptyDir` exceeded its
+//! size limit. The handling depends on `groupIdentity`:
+//!
+//! - Hash: the ReplicaSet leaves the exited leader in place, so its group fails like any other.
+//! - Ordinal: the StatefulSet replaces the leader at once. The failure is then applied to the new,
+//!   gated leader, using the cached last state (tombstone) of the old one.
 
 use jiff::SignedDuration;
 use lws_api::failure::{FailureAction, RecentFailure};
@@ -16,31 +19,38 @@ use super::snapshot::GroupSnapshot;
 use crate::model::state::RestartCounts;
 use crate::model::{Pod, Uid};
 
-/// The time for which the tombstone of a failed leader waits for a replacement. A scale-down, for
-/// example, leaves it without one.
+/// How long the cache remembers a failed, deleted leader while no replacement appears. After a
+/// scale-down, for example, none ever does.
 // Test: `rejected_leader_without_a_replacement_is_forgotten`.
 const REPLACEMENT_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
 
-/// The effect of the previous Ordinal leader's exit on its replacement.
+/// How the exit of the previous leader affects its replacement, with Ordinal identity.
 pub(super) enum Inherited<'a> {
-    /// The replacement takes over the failure. It is exhausted, or waits for the backoff behind its
-    /// gate and is then recreated too, so that the next backoff starts with the next attempt.
+    /// The replacement is treated as failed. It either becomes exhausted, or stays gated until the
+    /// backoff ends and is then recreated. The next backoff then counts from a new leader's
+    /// creation.
     Failure(PodFailure<'a>),
-    /// The replacement starts once these counts, which include the restart, are stored.
+    /// The replacement may start once these restart counts, which include the exit, are stored.
     Restart(RestartCounts),
 }
 
-/// Returns whether the exit of `leader` is a failure of the workload, to which the rules and the
-/// restart limit apply. A rejection or a lost node says nothing about the workload.
+/// Returns whether the exit of `leader` is the workload's fault, so that `failurePolicy.rules` and
+/// `maxGroupRestarts` apply. It is not if the kubelet rejected the pod or the node is lost.
 // Tests: `leader_that_ends_with_its_node_is_not_counted`,
 // `replacement_of_a_rejected_ordinal_leader_waits_without_using_the_restart_limit`.
-pub(super) fn is_workload_failure(group: &GroupContext<'_>, leader: &Pod) -> bool {
+fn is_workload_failure(group: &GroupContext<'_>, leader: &Pod) -> bool {
     group.recreates_on_failure()
         && !leader.is_rejected
         && group.snapshot.lost_nodes.get(leader).is_none()
 }
 
-/// Returns the exit of `leader` as a failure, with the action that a worker's would get.
+/// Returns whether the exit of a Hash leader is handled like a worker's failure, with the restart
+/// limit and the backoff. The workload must be at fault, and the replacement must be able to wait.
+pub(super) fn counts_exit(group: &GroupContext<'_>) -> bool {
+    is_workload_failure(group, group.leader) && is_replacement_gated(group)
+}
+
+/// Returns the exit of `leader` as a failure. It gets the same action as the deletion of a worker.
 pub(super) fn failure<'a>(group: &GroupContext<'_>, leader: &'a Pod) -> PodFailure<'a> {
     let action = if is_workload_failure(group, leader) {
         rules::action(group, leader, None)
@@ -53,22 +63,23 @@ pub(super) fn failure<'a>(group: &GroupContext<'_>, leader: &'a Pod) -> PodFailu
     }
 }
 
-/// Returns whether the replacement of an exited Hash leader gets a scheduling gate. A pod with
-/// `nodeName` cannot have one, so failed replacements would pile up during a backoff.
+/// Returns whether the replacement of an exited leader will have a scheduling gate. A pod with
+/// `nodeName` cannot be gated, so its failed replacements would pile up during a backoff.
 // Test: `rejected_hash_leader_is_deleted_at_once_if_it_is_old_or_its_replacement_has_no_gate`.
 pub(super) fn is_replacement_gated(group: &GroupContext<'_>) -> bool {
     let template = group.lws.spec.leader_worker_template.leader_template();
     template.spec_field("nodeName").is_none_or(|it| it == "")
 }
 
-/// Applies the rules, the restart limit and the backoff to the exit of the previous Ordinal leader.
-/// Returns `None` if nothing is left to do.
+/// With Ordinal identity, applies `failurePolicy.rules`, `maxGroupRestarts` and `restartBackoff` to
+/// the exit of the group's previous leader. Returns `None` if the new leader can simply start.
 // Test: `eviction_by_the_kubelet_has_the_same_outcome_on_every_rank`.
 pub(super) fn inherited<'a>(group: &GroupContext<'a>, timers: &Timers) -> Option<Inherited<'a>> {
     let previous = predecessor(group.snapshot)?;
     let (revision, index) = (group.leader.meta.label(label::REVISION), group.index());
     let is_rejection = previous.is_rejected && group.recreates_on_failure();
-    // A leader of another revision inherits nothing, because that revision may fix the failure.
+    // If the new leader has another revision, ignore the old leader's failure, because the new
+    // template may have fixed it.
     // Test: `replacement_that_is_admitted_or_of_another_revision_does_not_wait`.
     if previous.meta.label(label::REVISION) != revision
         || !(is_rejection || is_workload_failure(group, previous))
@@ -76,9 +87,9 @@ pub(super) fn inherited<'a>(group: &GroupContext<'a>, timers: &Timers) -> Option
         return None;
     }
     let mut counts = group.restart_counts().ok()?;
-    // If an earlier reconcile has counted this exit, nothing is left to do. The tombstone outlasts
-    // that reconcile, and the raised count could otherwise exhaust the replacement. Test:
-    // `ordinal_replacement_that_needs_no_backoff_is_kept`.
+    // Skip an exit that an earlier reconcile has already counted. Otherwise the same exit would be
+    // checked against the raised count, and could exceed `maxGroupRestarts`.
+    // Test: `ordinal_replacement_that_needs_no_backoff_is_kept`.
     if counts.is_charged(revision, index, &previous.meta.uid) {
         return None;
     }
@@ -92,8 +103,9 @@ pub(super) fn inherited<'a>(group: &GroupContext<'a>, timers: &Timers) -> Option
     {
         return Some(Inherited::Failure(failure));
     }
-    // A replacement without its gate has already started, so a backoff would come too late. Test:
-    // `replacement_that_is_admitted_or_of_another_revision_does_not_wait`.
+    // Apply the backoff only while the new leader has its scheduling gate. Without the gate, the
+    // leader is already starting.
+    // Test: `replacement_that_is_admitted_or_of_another_revision_does_not_wait`.
     if group.leader.is_gated()
         && let Some(backoff) = backoff
         && let created = previous.meta.creation_timestamp
@@ -108,10 +120,12 @@ pub(super) fn inherited<'a>(group: &GroupContext<'a>, timers: &Timers) -> Option
     Some(Inherited::Restart(counts))
 }
 
-/// Returns the entry for `status.recentFailures` about the previous Ordinal leader, if that failed.
+/// Returns the `status.recentFailures` entry for the group's previous leader, if that leader failed
+/// (Ordinal identity only).
 pub(super) fn predecessor_entry(snapshot: &GroupSnapshot) -> Option<RecentFailure> {
     let failure = PodFailure::new(predecessor(snapshot)?, FailureKind::Terminal);
-    // Every manager derives the same time, so a failover does not list the failure twice.
+    // Use a stored timestamp instead of the current time, so that a new manager does not list the
+    // same failure twice.
     let replaced_at = snapshot.leader.as_ref()?.meta.creation_timestamp;
     let time = failure.time().or(replaced_at)?;
     Some(status_entry(
@@ -122,8 +136,8 @@ pub(super) fn predecessor_entry(snapshot: &GroupSnapshot) -> Option<RecentFailur
     ))
 }
 
-/// Returns the UID of the failed leader if its tombstone can be dropped: the failure `is_reported`
-/// in this reconcile, or no replacement has come.
+/// Returns the UID of the previous, failed leader once the cache can forget it: when this reconcile
+/// reports the failure (`is_reported`), or when no replacement has appeared in time.
 pub(super) fn handled_leader(
     snapshot: &GroupSnapshot,
     is_reported: bool,
@@ -139,8 +153,8 @@ pub(super) fn handled_leader(
     Some(failed.uid.clone())
 }
 
-/// Returns the failed leader, if the current one comes from the same StatefulSet. A set that is
-/// recreated under the same name must not inherit the failures of the deleted one.
+/// Returns the group's previous leader if it failed and had the same StatefulSet as the current
+/// leader. A set that is recreated under the same name must not inherit the old set's failures.
 // Test: `leader_of_a_recreated_stateful_set_inherits_no_failure`.
 fn predecessor(snapshot: &GroupSnapshot) -> Option<&Pod> {
     let leader = snapshot.leader.as_ref()?;

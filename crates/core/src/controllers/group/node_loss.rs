@@ -1,11 +1,15 @@
-//! Finds the groups that lost a node, and the pods that are stuck there.
+//! Finds the groups that have a pod on a lost (not ready or deleted) node, and the terminating pods
+//! that are stuck on such a node.
 //!
-//! Every deletion is preceded by a read of the Node from the API server, because a stalled watch
-//! would hide that it is Ready again. Nothing is deleted while most nodes are lost: the likely
-//! cause is then the control plane or the network, and the pods are still serving. For the same
-//! reason, a group that has not failed stays while its [pool](crate::policies::capacity::node_pool)
-//! is lost, and by default while its replacement [would wait](LostPod::blocks_replacement) for the
-//! same node.
+//! The pods on a lost node may still be serving, so these precautions apply:
+//!
+//! - The Node is read from the API server before each deletion, in case it is Ready again.
+//! - Nothing is deleted while most nodes are lost, because the cause is then probably the control
+//!   plane or the network.
+//! - A group that has not failed is kept while most of its [node
+//!   pool](crate::policies::capacity::node_pool) is lost.
+//! - By default, such a group is also kept if its replacement [would have to
+//!   wait](LostPod::blocks_replacement) for the lost node.
 
 use std::time::Duration;
 
@@ -14,7 +18,7 @@ use lws_api::failure::FailurePolicy;
 use lws_api::leaderworkerset::GroupIdentity;
 
 use super::context::{GroupContext, Timers};
-use super::snapshot::{GroupSnapshot, was_worker_of};
+use super::snapshot::GroupSnapshot;
 use super::steps;
 use crate::controllers::removal::{Removal, verify_node};
 use crate::model::membership::{is_leader, is_worker};
@@ -22,7 +26,7 @@ use crate::model::{FOREGROUND_FINALIZER, Lws, NodeState, Phase, Pod, StatefulSet
 use crate::plan::{OnError, PodFailureCause, PodFailureKind, Reason, Requirement, Step};
 use crate::policies::capacity::node_pool::has_explicit_delay;
 
-/// The reason of a failure whose cause is a lost node.
+/// The failure reason that is reported for a lost node.
 pub(super) const NODE_LOST: &str = "NodeLost";
 
 /// A pod on a *lost* node: one that is not Ready or was deleted.
@@ -39,7 +43,7 @@ impl<'a> LostPod<'a> {
         Some(Self { pod, node })
     }
 
-    /// Returns the removal of the pod's group.
+    /// Returns the [`Removal`] that recreates this pod's group because of the lost node.
     pub(super) fn removal(self) -> Removal<'a> {
         let cause = PodFailureCause {
             pod: self.pod.key().name.clone(),
@@ -51,14 +55,14 @@ impl<'a> LostPod<'a> {
         Removal::NodeLost(cause, self.node)
     }
 
-    /// Builds the check that the node is still lost.
+    /// Builds the step that asks the API server whether the node is still lost.
     pub(super) fn verify_node(self) -> Step {
         verify_node(&self.pod.node, self.node)
     }
 
-    /// Returns whether the replacement of the group would wait for this node. An Ordinal group
-    /// needs the name of the pod, which only its kubelet, the deletion of the Node or a force
-    /// deletion can free.
+    /// Returns whether a replacement group could not start until this node returns. With Ordinal
+    /// identity, the replacement needs the old pod's name. Only the kubelet, the deletion of the
+    /// Node or a force deletion can free that name.
     // Test: `default_recreates_only_a_group_that_can_be_replaced`.
     pub(super) fn blocks_replacement(self, lws: &Lws) -> bool {
         if lws.spec.group_identity() == GroupIdentity::Hash || self.node == NodeState::Deleted {
@@ -76,13 +80,16 @@ impl<'a> LostPod<'a> {
         snapshot.lost_nodes.since(self.pod).unwrap_or(now)
     }
 
-    /// Returns whether the pod ran on a node whose kubelet now reports that it is not ready.
+    /// Returns whether the pod was running on a node whose kubelet now reports NotReady, as in a
+    /// graceful node shutdown.
     ///
-    /// In a graceful shutdown, that report is the only sign until the pod's containers have exited.
-    /// By the time that the pod gets the condition `DisruptionTarget`, its peers have crashed.
+    /// That report is the only early sign of a shutdown. The pod gets the condition
+    /// `DisruptionTarget` only after its containers have exited, and its peers have crashed by
+    /// then.
     ///
-    /// A pod that tolerates the node's taints can be scheduled there afterwards. Such a pod does
-    /// not count, or its group could crash forever without a backoff or a limit.
+    /// Returns false for a pod that was created after the report, which can happen if it tolerates
+    /// the node's taints. Otherwise its group could crash forever without a backoff or restart
+    /// limit.
     // Tests: `crash_during_the_shutdown_of_a_peers_node_is_not_counted`,
     // `crash_is_counted_if_the_node_was_not_ready_before_the_pod_existed`.
     fn is_interrupted_by_kubelet(self) -> bool {
@@ -94,8 +101,8 @@ impl<'a> LostPod<'a> {
 
     /// Returns whether `delay` has passed since `start`, and otherwise requeues for that moment.
     ///
-    /// The delay also runs from the loss of the node, and from the end of a cluster-wide outage:
-    /// nodes return one by one, and the last ones must not be due as soon as half are back.
+    /// The delay starts no earlier than the loss of the node, or the end of a cluster-wide outage.
+    /// After an outage, nodes return one by one, so the last ones get the full delay to come back.
     // Test: `delay_restarts_after_a_cluster_wide_outage`.
     fn is_due(
         self,
@@ -121,12 +128,12 @@ fn policy(lws: &Lws) -> Option<&FailurePolicy> {
     lws.spec.failure_policy.as_ref()
 }
 
-/// Returns the pod for which the group is recreated, because its node has been lost for
-/// `afterSeconds`.
+/// Returns a pod whose lost node requires the group to be recreated, normally after
+/// `nodeLost.afterSeconds`.
 ///
-/// A group that `has_failed` does not wait. Its other pods often crash before `afterSeconds` have
-/// passed, and that must not count as a restart. For a node that is [shutting
-/// down](LostPod::is_interrupted_by_kubelet), this holds without any policy.
+/// If the group `has_failed`, there is no wait. Pods often crash soon after a peer's node is lost,
+/// and that must not count as a restart. If the node is [shutting
+/// down](LostPod::is_interrupted_by_kubelet), this applies even without a `failurePolicy`.
 // Test: `pod_that_crashes_after_the_loss_uses_no_restart_limit`.
 pub(super) fn lost_member<'a>(
     group: &GroupContext<'a>,
@@ -144,33 +151,31 @@ pub(super) fn lost_member<'a>(
     };
     let mut pods: Vec<&Pod> = group.members().collect();
     if has_failed {
-        // The failure may be the deletion of the very pod whose node is lost. Test:
-        // `pod_that_is_removed_with_its_node_uses_no_restart_limit`.
-        for tombstone in &snapshot.tombstones {
-            if was_worker_of(&group.leader.meta, tombstone) {
-                pods.push(&tombstone.pod);
-            }
-        }
+        // Also check deleted workers, because the failure may be the deletion of a pod whose node
+        // is lost.
+        // Test: `pod_that_is_removed_with_its_node_uses_no_restart_limit`.
+        pods.extend(group.deleted_workers());
     }
     for pod in pods {
         let Some(lost) = LostPod::find(snapshot, pod) else {
             continue;
         };
-        // A pod that never ran cannot have caused the failure. Test:
-        // `crash_is_not_blamed_on_a_node_that_cannot_have_caused_it`.
+        // A Pending pod never ran, so the loss of its node cannot have caused the group's failure.
+        // Test: `crash_is_not_blamed_on_a_node_that_cannot_have_caused_it`.
         let explains_failure = has_failed && pod.phase != Phase::Pending;
         let is_due = match after {
             Some(after) => {
                 explains_failure
-                    || (may_leave(group.lws, lost) && has_waited(snapshot, lost, after, timers))
+                    || (may_recreate(group.lws, lost) && has_waited(snapshot, lost, after, timers))
             }
             None => explains_failure && lost.is_interrupted_by_kubelet(),
         };
         if !is_due {
             continue;
         }
-        // If the node is Ready again, the check before the deletion fails. The Node's update
-        // enqueues only the groups that still have a pod on it, so any other group needs a requeue.
+        // Requeue if the group has no pod left on this node, because Node updates then do not
+        // trigger a reconcile. A retry is needed if the API server shows that the node is Ready
+        // again.
         // Test: `check_of_a_deleted_workers_node_requeues_the_group`.
         if snapshot.pods().all(|other| other.node != pod.node) {
             timers.requeue(Duration::from_secs(1));
@@ -180,19 +185,20 @@ pub(super) fn lost_member<'a>(
     None
 }
 
-/// Returns whether a group that has not failed may leave its lost node. Unless the user has set
-/// `afterSeconds`, a group that cannot be replaced stays, and serves again when the node returns.
+/// Returns whether a group that has not failed may be recreated because of a lost node. True if the
+/// user set `afterSeconds`, or if a replacement can start without that node. Otherwise the group is
+/// kept, and serves again when the node returns.
 // Test: `default_recreates_only_a_group_that_can_be_replaced`.
-fn may_leave(lws: &Lws, lost: LostPod<'_>) -> bool {
+fn may_recreate(lws: &Lws, lost: LostPod<'_>) -> bool {
     has_explicit_delay(lws) || !lost.blocks_replacement(lws)
 }
 
-/// Returns whether a pod has waited for its node as long as `afterSeconds` requires.
+/// Returns whether the pod's node has been lost long enough (`afterSeconds`) to recreate the group.
 ///
-/// A pod that tolerates the node's taints can be scheduled there again. It then waits as long as
-/// the node had been lost when the pod was created, which doubles the delay with each attempt. For
-/// example, with `afterSeconds: 60` and a node that is lost at 0 s, the group is recreated at about
-/// 60 s, 120 s and 240 s.
+/// A replacement that tolerates the node's taints can be scheduled on the same lost node. It then
+/// waits as long as the node had already been lost, which doubles the delay each time. For example,
+/// with `afterSeconds: 60` and a node that is lost at 0 s, the group is recreated at about 60 s,
+/// 120 s and 240 s.
 // Test: `pod_that_was_placed_on_a_lost_node_backs_off`.
 fn has_waited(
     snapshot: &GroupSnapshot,
@@ -203,14 +209,15 @@ fn has_waited(
     let since = lost.since(snapshot, timers.now);
     let start = lost.pod.meta.creation_timestamp.unwrap_or(since).max(since);
     let delay = after.max(start.duration_since(since));
-    // The state of the pool does not matter for a deleted node. Its pods cannot return, and a node
-    // autoscaler replaces the node only for pending pods. Test:
-    // `deleted_node_ends_the_wait_for_a_lost_pool`.
+    // If the Node was deleted, do not wait for other nodes to be usable. Its pods cannot return,
+    // and a node autoscaler adds a node only once there are pending pods.
+    // Test: `deleted_node_ends_the_wait_for_a_lost_pool`.
     if lost.node == NodeState::Deleted {
         return lost.is_due(snapshot, start, delay, timers);
     }
-    // The pods may still serve, so they stay while a replacement has nowhere to go. Tests:
-    // `group_leaves_its_lost_nodes_only_if_it_has_somewhere_to_go`,
+    // Keep the group while no other node could run its replacement, because its pods may still be
+    // serving.
+    // Tests: `group_on_lost_nodes_is_recreated_only_if_other_nodes_can_run_it`,
     // `delay_restarts_when_the_pool_returns`.
     let Some(usable_since) = snapshot.pools.of(lost.pod).usable_since() else {
         return false;
@@ -218,18 +225,20 @@ fn has_waited(
     lost.is_due(snapshot, start.max(usable_since), delay, timers)
 }
 
-/// A terminating pod whose kubelet cannot confirm that it has exited.
+/// A pod on a lost node that keeps a deletion from finishing, because no kubelet can confirm its
+/// exit.
 pub(super) enum StuckPod<'a> {
-    /// A leader that blocks the deletion of its workers. After an eviction, the garbage collector
-    /// waits until the leader is gone, so they would keep their accelerators and delay the
-    /// replacement. The pod is the member whose node is lost.
+    /// The leader is terminating, and the garbage collector would delete this worker StatefulSet
+    /// only after the leader is gone. The workers would keep their accelerators until then, so lws
+    /// deletes them. The pod is the leader or worker whose node is lost.
     BlocksWorkers(LostPod<'a>, &'a StatefulSet),
     /// A pod on an unreachable or deleted node that is due for a force deletion.
     Unreachable(LostPod<'a>, &'a Lws),
 }
 
-/// Returns the stuck pods that are due for a deletion. This applies whatever the group's verdict.
-/// Workers stay while their deletion would take their claims along.
+/// Returns the deletions that lost nodes make necessary: of a stuck leader's workers, and force
+/// deletions of pods. Workers are kept if deleting them would also delete their
+/// PersistentVolumeClaims.
 // Test: `workers_of_a_stuck_leader_are_kept_while_their_deletion_would_delete_claims`.
 pub(super) fn stuck_pods<'a>(
     snapshot: &'a GroupSnapshot,
@@ -250,20 +259,21 @@ pub(super) fn stuck_pods<'a>(
     stuck
 }
 
-/// Returns the leader if it is on a lost node and its grace period has ended. If the node was
-/// already unreachable when the leader was deleted, the leader is returned without that wait,
-/// because no kubelet has seen the deletion. If the node was deleted, the leader is not returned,
-/// because Kubernetes itself removes it.
-// Tests:
-// `workers_of_a_leader_terminating_on_a_lost_node_are_deleted_without_a_policy`, `workers_do_not_wait_for_a_leader_that_was_deleted_while_unreachable`, `workers_are_left_to_kubernetes_if_it_is_about_to_delete_them`.
+/// Returns the terminating leader if it is on a lost node and its workers should no longer wait for
+/// it. That is normally at the end of its grace period. Returns `None` if the Node was deleted,
+/// because Kubernetes then removes the leader.
+// Tests: `workers_of_a_leader_terminating_on_a_lost_node_are_deleted_without_a_policy`,
+// `workers_do_not_wait_for_a_leader_that_was_deleted_while_unreachable`,
+// `workers_are_left_to_kubernetes_if_it_is_about_to_delete_them`.
 fn due_leader<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> Option<LostPod<'a>> {
     let leader = LostPod::find(snapshot, snapshot.leader.as_ref()?)?;
     let deadline = leader.pod.meta.deletion_timestamp?;
     let deleted_at = leader.pod.deleted_at()?;
     let due = match leader.node {
         NodeState::Deleted => return None,
-        // No kubelet has seen the deletion, so the leader is not finishing its requests. Test:
-        // `workers_do_not_wait_for_a_leader_that_was_deleted_while_unreachable`.
+        // The node was already unreachable when the leader was deleted. No kubelet has started a
+        // graceful shutdown, so do not wait for the grace period.
+        // Test: `workers_do_not_wait_for_a_leader_that_was_deleted_while_unreachable`.
         NodeState::Unreachable(since) if since <= deleted_at => deleted_at,
         _ => deadline,
     };
@@ -272,13 +282,15 @@ fn due_leader<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> Option<Lo
         .then_some(leader)
 }
 
-/// Returns the pod for which `afterSeconds` would recreate the group, if its leader were not
-/// terminating already. An eviction must not make the recovery from a lost node slower.
+/// For a group whose leader is already terminating, returns a pod whose node has been lost for
+/// `afterSeconds`. The workers are then deleted, so that an evicted group recovers from a lost node
+/// as fast as any other.
 // Test: `workers_of_an_evicted_leader_stop_when_a_lost_node_would_recreate_the_group`.
 fn due_member<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> Option<LostPod<'a>> {
     let (lws, leader) = (snapshot.owning_lws()?, snapshot.leader.as_ref()?);
-    // A foreground deletion already stops the workers. Test:
-    // `workers_are_left_to_kubernetes_if_it_is_about_to_delete_them`.
+    // If the leader is being deleted in the foreground, the garbage collector already deletes the
+    // workers.
+    // Test: `workers_are_left_to_kubernetes_if_it_is_about_to_delete_them`.
     if leader.meta.has_finalizer(FOREGROUND_FINALIZER) {
         return None;
     }
@@ -287,7 +299,7 @@ fn due_member<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> Option<Lo
         .pods()
         .filter_map(|pod| LostPod::find(snapshot, pod))
         .filter(|lost| lost.pod.is_leader() || snapshot.is_worker_of(&leader.meta, lost.pod))
-        .find(|lost| may_leave(lws, *lost) && has_waited(snapshot, *lost, after, timers))
+        .find(|lost| may_recreate(lws, *lost) && has_waited(snapshot, *lost, after, timers))
 }
 
 /// Returns `pod` if it is due for a force deletion.
@@ -300,20 +312,22 @@ fn unreachable_pod<'a>(
     let lws = snapshot.owning_lws()?;
     let policy = policy(lws)?;
     let lost = LostPod::find(snapshot, pod)?;
-    // A kubelet that still reports can finish the deletion. Test:
-    // `pod_is_not_force_deleted_unless_it_is_safe_and_enabled`.
+    // Do not force-delete a pod whose kubelet is still reachable, because that kubelet can finish
+    // the deletion.
+    // Test: `pod_is_not_force_deleted_unless_it_is_safe_and_enabled`.
     if !matches!(lost.node, NodeState::Unreachable(_) | NodeState::Deleted) {
         return None;
     }
-    // Another deletion would either change nothing or override the request to orphan. Tests:
-    // `pod_is_not_force_deleted_unless_it_is_safe_and_enabled`,
+    // Skip a pod that was already force-deleted. Also skip a pod that was deleted with
+    // `--cascade=orphan`, because a second deletion would override that choice.
+    // Tests: `pod_is_not_force_deleted_unless_it_is_safe_and_enabled`,
     // `orphaning_pod_and_pod_outside_the_group_are_not_force_deleted`.
     let is_forced = pod.awaits_only_finalizers && !pod.meta.has_finalizer(FOREGROUND_FINALIZER);
     if is_forced || pod.meta.orphans_dependents() {
         return None;
     }
-    // Anyone can give a pod the labels of a member. Test:
-    // `pod_of_an_unrelated_workload_is_not_force_deleted`.
+    // Check the pod's name and owner, because anyone can copy a group's labels to an unrelated pod.
+    // Test: `pod_of_an_unrelated_workload_is_not_force_deleted`.
     let is_member = is_leader(lws, &pod.meta) || is_worker(lws, &pod.meta);
     if !is_member || snapshot.has_foreign_controller(lws, pod) {
         return None;
@@ -323,10 +337,10 @@ fn unreachable_pod<'a>(
     {
         return Some(StuckPod::Unreachable(lost, lws));
     }
-    // Kubernetes force-deletes the pods of a deleted node too, but only about a minute later. No
-    // kubelet uses their grace period, and the replacement waits for them. Like any force deletion,
-    // this one must be enabled, here by setting `nodeLost`. Test:
-    // `pod_on_a_deleted_node_is_force_deleted_only_under_a_policy_and_after_its_delay`.
+    // If the Node was deleted and the user set `nodeLost`, force-delete the pod after
+    // `afterSeconds`. Kubernetes would do the same, but about a minute later, and the replacement
+    // waits for that. No kubelet is left to use the grace period.
+    // Test: `pod_on_a_deleted_node_is_force_deleted_only_under_a_policy_and_after_its_delay`.
     if lost.node == NodeState::Deleted
         && policy.node_lost.is_some()
         && let Some(delay) = policy.node_lost_after_seconds(&lws.spec.leader_worker_template)

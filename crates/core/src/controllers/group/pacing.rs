@@ -1,11 +1,13 @@
-//! Paces the recreations for `unreadyDeadlineSeconds` and `startupDeadlineSeconds`.
+//! Spreads out the recreations of groups that miss `unreadyDeadlineSeconds` or
+//! `startupDeadlineSeconds` together.
 //!
-//! Groups that become unready together usually have a shared cause, such as a backend that their
-//! readiness probes depend on. Once it is gone, a group that was kept serves at once, while one
-//! that was recreated still has to load its model. So within a [scope](RoleScope), only the group
-//! that has been unready longest is recreated, one interval after the previous one.
+//! Such groups usually share a cause, such as an outage of a backend that their readiness probes
+//! depend on. When the outage ends, a group that was kept serves at once, but a recreated group
+//! must first load its model. So the groups of a [set or role](RoleScope) are recreated one at a
+//! time, starting with the one that has been unready longest.
 //!
-//! Each deadline has its own queue, so that a revision that never starts delays no hung group.
+//! Each deadline has its own queue, so a revision that never starts does not delay the recreation
+//! of a hung group.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,20 +22,21 @@ use crate::model::state::recent_failures::{STARTUP_DEADLINE_EXCEEDED, UNREADY_DE
 use crate::model::{GroupView, IgnoredContainers, Lws, ObjectKey, Pod, state};
 use crate::plan::RecordedFailure;
 
-/// The number of periods over which the recreations are spread. With fewer groups than that, one
-/// group is recreated in each period.
+/// Recreating all groups of a set takes about this many deadline periods. A set with fewer groups
+/// recreates one group per period.
 const PERIODS: u32 = 4;
 
-/// The state of the other groups, which determines when this one may be recreated.
+/// The state of the set's other groups, which determines when a group that missed a deadline may be
+/// recreated.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PacingSnapshot {
     /// The desired number of groups.
     groups: u32,
-    /// Another group with the same deadline: the start of its deadline, and its leader. If any
-    /// groups precede this one in the queue, this is one of them.
+    /// Another group whose deadline of the same kind is running: when that deadline started, and
+    /// the group's leader. If any group has been unready longer than this one, it is such a group.
     other_group: Option<(Timestamp, ObjectKey)>,
-    /// The time of the last recreation for that deadline. The age of the youngest leader cannot
-    /// stand in for it, because a scale-up or a crash loop would then keep a hung group waiting.
+    /// When a group was last recreated for missing the same deadline. The age of the newest leader
+    /// is no substitute, because a scale-up or crash loop would then delay a hung group forever.
     // Test: `only_a_recent_recreation_for_the_deadline_in_the_same_role_delays_a_group`.
     last_recreation: Option<Timestamp>,
     /// The creation time of the youngest group that has become ready.
@@ -45,7 +48,8 @@ pub struct PacingSnapshot {
 }
 
 impl PacingSnapshot {
-    /// Returns `None` unless a deadline of the group may be running and it has peers.
+    /// Observes the other groups of the set. Returns `None` if no deadline of this group can be
+    /// running, or if it is the only group.
     pub(super) fn observe(
         lws: &Lws,
         leader: &Arc<Pod>,
@@ -73,8 +77,9 @@ impl PacingSnapshot {
             .iter()
             .map(|set| u32::try_from(set.spec.replicas()).unwrap_or(0))
             .fold(0, u32::saturating_add);
-        // Pacing keeps some groups while others are recreated. With a single group, it would only
-        // prolong the outage. Test: `single_group_is_not_delayed_by_its_own_last_recreation`.
+        // Do not delay a set's only group. No other group could serve in the meantime, so a delay
+        // would only prolong the outage.
+        // Test: `single_group_is_not_delayed_by_its_own_last_recreation`.
         if groups <= 1 {
             return None;
         }
@@ -105,17 +110,17 @@ impl PacingSnapshot {
         })
     }
 
-    /// Returns how long the delayed group of `leader` waits before it is checked again, or `None`
-    /// if it is recreated now.
+    /// For a group that has missed a deadline, returns how long to wait before checking it again,
+    /// or `None` if it is recreated now.
     ///
-    /// A quarter of the groups are recreated in each period. The period is the unready deadline
-    /// once a new group has become ready, which shows that recreating helps. Until then it is the
-    /// startup deadline, if that is longer. The next group does not wait for the replacement, which
-    /// can also fail to start for a reason of its own.
+    /// A quarter of the set's groups are recreated per period. The period is at first the longer of
+    /// the startup and unready deadlines. Once a new group has become ready, which shows that
+    /// recreating helps, it is the unready deadline. The next group does not wait for the previous
+    /// replacement to be ready, because that may never happen.
     ///
-    /// For example, 4 groups with deadlines of 120 s and 1800 s become unready at 0 s. The first is
-    /// recreated at 120 s. If it is ready at 700 s, the others follow by 820 s, 940 s and 1060 s.
-    /// If it never is, they follow at 1920 s, 3720 s and 5520 s.
+    /// For example, 4 groups with an unready deadline of 120 s and a startup deadline of 1800 s
+    /// become unready at 0 s. The first is recreated at 120 s. If it is ready at 700 s, the others
+    /// follow by 820 s, 940 s and 1060 s. Otherwise they follow at 1920 s, 3720 s and 5520 s.
     // Test: `period_is_the_startup_deadline_until_a_replacement_is_ready`.
     pub(super) fn delay(
         &self,
@@ -132,7 +137,8 @@ impl PacingSnapshot {
         };
         let per_period = i32::try_from(self.groups.div_ceil(PERIODS)).unwrap_or(i32::MAX);
         let interval = period.checked_div(per_period).unwrap_or(period);
-        // A time far in the future comes from a wrong clock, and must not stop all recreations.
+        // Wait until one interval after the last recreation. `abs` ignores a time far in the
+        // future, so that a wrong clock cannot stop all recreations.
         // Test: `only_a_recent_recreation_for_the_deadline_in_the_same_role_delays_a_group`.
         let wait = if let Some(elapsed) = last.map(|last| now.duration_since(last))
             && elapsed.abs() < interval
@@ -145,16 +151,17 @@ impl PacingSnapshot {
         } else {
             return None;
         };
-        // No watch event tells this group that another one has become ready. Test:
-        // `delayed_group_is_checked_again_within_the_unready_deadline`.
+        // Check again within the unready deadline. The wait gets shorter when another group becomes
+        // ready, but that does not trigger a reconcile of this group.
+        // Test: `delayed_group_is_checked_again_within_the_unready_deadline`.
         Some(wait.min(self.unready_deadline).unsigned_abs())
     }
 }
 
-/// Returns the leaders whose groups a deadline can still recreate. Waiting for any other group
-/// would never end.
-// Tests:
-// `group_waits_only_for_an_earlier_one_that_the_deadline_can_recreate`, `starting_group_waits_only_for_an_earlier_one_that_the_deadline_can_recreate`.
+/// Returns the leaders of the groups that could still be recreated for missing a deadline. Only
+/// these groups are in the queue, because a wait for any other group would never end.
+// Tests: `group_waits_only_for_an_earlier_one_that_the_deadline_can_recreate`,
+// `starting_group_waits_only_for_an_earlier_one_that_the_deadline_can_recreate`.
 fn candidates<'a>(
     lws: &'a Lws,
     was_ready: bool,
@@ -177,7 +184,8 @@ fn has_lost_node(leader: &Arc<Pod>, cache: &Cache) -> bool {
     !cache.lost_nodes(workers.iter().chain([leader])).is_empty()
 }
 
-/// Returns the start of the unready deadline and the leader of each group that it can recreate.
+/// Returns the groups whose `unreadyDeadlineSeconds` is running, each as the time at which it
+/// became unready and its leader.
 fn unready_groups(lws: &Lws, cache: &Cache) -> Vec<(Timestamp, ObjectKey)> {
     let ignored = IgnoredContainers::of(lws.spec.failure_policy.as_ref());
     let mut groups = Vec::new();
@@ -193,9 +201,11 @@ fn unready_groups(lws: &Lws, cache: &Cache) -> Vec<(Timestamp, ObjectKey)> {
     groups
 }
 
-/// Returns the start of the startup deadline and the leader of a group that precedes `own`.
+/// Finds a group whose startup deadline began before that of `own`, and returns that time and the
+/// group's leader.
 ///
-/// All groups of a new set start together, so this stops at the first one that it finds.
+/// Stops at the first match instead of finding the earliest, because a new set can have very many
+/// starting groups.
 fn earlier_start(
     lws: &Lws,
     own: (Timestamp, &ObjectKey),
@@ -213,8 +223,8 @@ fn earlier_start(
     None
 }
 
-/// Returns the start of a group's startup deadline, or `None` while its worker StatefulSet has yet
-/// to create a pod.
+/// Returns the time from which a group's startup deadline counts, or `None` while a worker pod is
+/// still missing.
 fn starting_since(lws: &Lws, leader: &Arc<Pod>, cache: &Cache) -> Option<Timestamp> {
     let group = cache.members(leader);
     if cache.worker_sts_of(leader).is_some()
@@ -226,7 +236,8 @@ fn starting_since(lws: &Lws, leader: &Arc<Pod>, cache: &Cache) -> Option<Timesta
     GroupView::starting_since(&Vec::from_iter(group.pods()), &ignored)
 }
 
-/// Returns whether the revision of a starting group lets the startup deadline recreate it.
+/// Returns whether `startupDeadlineSeconds` can recreate this starting group, given the restart and
+/// startup policies of its revision.
 fn has_startup_deadline(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
     let revisions = cache.revisions_of(lws.key());
     let key = leader.meta.label(label::REVISION);
@@ -239,8 +250,8 @@ fn has_startup_deadline(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
         && (!lacks_workers || spec.startup_policy() == StartupPolicy::LeaderReady)
 }
 
-/// Returns when a group was last recreated for `reason`. A failure is recorded on the leader at
-/// first, and in `status.recentFailures` once that leader is deleted.
+/// Returns when a group of `lws` was last recreated for `reason`. Checks both the leaders' failure
+/// annotations and `status.recentFailures`, because the annotation disappears with its leader.
 fn last_recreation(lws: &Lws, reason: &str, cache: &Cache) -> Option<Timestamp> {
     let recorded = cache
         .leaders_of(lws.key())

@@ -1,7 +1,9 @@
-//! Maintains the `group-ready` condition of the pods that list it as a readiness gate.
+//! Maintains the `group-ready` condition of the pods that list it as a readiness gate. The gate is
+//! *open* if the condition is True, and otherwise *closed*.
 //!
 //! The gate keeps an incomplete group out of the endpoints of Services. Leaders with
-//! `groupIdentity: Hash` always have it, so that their Deployment paces a rollout by whole groups.
+//! `groupIdentity: Hash` always have it, so that their Deployment waits for whole groups during a
+//! rollout.
 
 use jiff::Timestamp;
 use lws_api::names::GROUP_READY;
@@ -16,28 +18,28 @@ use crate::model::{Kind, Pod, StatefulSet, Target};
 use crate::plan::{Intent, Precondition, Reason, Step};
 use crate::status::conditions::{UPDATE_IN_PROGRESS, find_true};
 
-/// A change to the [readiness gates](Pod::group_ready) of at least one pod, in the order of the
-/// writes.
+/// The pods whose [`group-ready` condition](Pod::group_ready) is set to True (`Open`) or False
+/// (`Close`), in the order of the writes.
 pub(super) enum GateUpdate<'a> {
     Open(Vec<&'a Pod>),
     Close {
         pods: Vec<&'a Pod>,
-        /// The cached object to confirm first, if there is one.
-        evidence: Option<Unreadiness<'a>>,
+        /// The pod or node that makes the group unready, if it must first be verified with the API
+        /// server.
+        cause: Option<Unreadiness<'a>>,
     },
 }
 
-/// The cached object that makes a group unready. It is confirmed before a gate closes, because a
-/// manager that has just started may have a stale copy, and must not take a serving group out of
-/// its Services.
+/// The cached pod or node that makes a group unready. It is verified with the API server before the
+/// group is marked unready, so that a stale cache cannot take a serving group out of its Services.
 // Test: `unready_worker_makes_its_leader_unready`.
 pub(super) enum Unreadiness<'a> {
     Pod(&'a Pod),
     Node(LostPod<'a>),
 }
 
-/// Decides which gates differ from the readiness of the group. `creates_workers` says whether the
-/// same reconcile creates the worker StatefulSet.
+/// Returns the pods whose `group-ready` condition must change to match the group's readiness.
+/// `creates_workers` is true if this reconcile creates the worker StatefulSet.
 pub(super) fn assess<'a>(
     group: &GroupContext<'a>,
     creates_workers: bool,
@@ -45,7 +47,8 @@ pub(super) fn assess<'a>(
     let snapshot = group.snapshot;
     let leader: &Pod = group.leader;
     if can_serve(snapshot) {
-        // A Deployment would remove another group on the strength of one that has failed.
+        // During a rollout, do not mark a failed group as ready. The Deployment would count it as
+        // available and remove another group, although this one is about to be recreated.
         // Test: `gate_of_a_failed_group_stays_closed_during_a_rollout`.
         let is_rolling = find_true(&group.lws.status.conditions, UPDATE_IN_PROGRESS).is_some();
         if is_rolling && leader.is_hash() && leader.has_failed_group() {
@@ -54,10 +57,10 @@ pub(super) fn assess<'a>(
         return open(snapshot, leader);
     }
     let mut pods = open_gates(snapshot);
-    let evidence = evidence(snapshot, &pods);
-    // An absent condition also closes the gate, so only the leader gets an initial value. With
-    // `groupIdentity: Ordinal`, that waits for the next reconcile, because this one may remove the
-    // scheduling gate and so change the resourceVersion.
+    let cause = cause_to_verify(snapshot, &pods);
+    // Initialize the condition to False on the leader only, since a missing condition also means
+    // not ready. With Ordinal identity, wait until the worker StatefulSet exists. Until then, the
+    // removal of the scheduling gate may change the leader's resourceVersion.
     // Tests: `worker_sts_is_named_after_the_leader_hostname`,
     // `leader_does_not_wait_for_its_own_gate`.
     let has_workers =
@@ -68,24 +71,26 @@ pub(super) fn assess<'a>(
     if pods.is_empty() {
         return None;
     }
-    Some(GateUpdate::Close { pods, evidence })
+    Some(GateUpdate::Close { pods, cause })
 }
 
-/// Closes the open gates of a group that cannot serve, even if its leader is terminating or gone.
+/// If the group cannot serve, sets `group-ready` to False on its pods. This also works if the
+/// leader is terminating or gone.
 // Test: `gates_close_while_the_lws_is_being_deleted`.
-pub(super) fn close_if_broken(snapshot: &GroupSnapshot) -> Option<GateUpdate<'_>> {
+pub(super) fn close_if_not_serving(snapshot: &GroupSnapshot) -> Option<GateUpdate<'_>> {
     let pods = open_gates(snapshot);
     if pods.is_empty() || can_serve(snapshot) {
         return None;
     }
-    let evidence = evidence(snapshot, &pods);
-    Some(GateUpdate::Close { pods, evidence })
+    let cause = cause_to_verify(snapshot, &pods);
+    Some(GateUpdate::Close { pods, cause })
 }
 
-/// Opens the closed gates of a group that can serve.
+/// Sets `group-ready` to True on the pods of a group that can serve.
 fn open<'a>(snapshot: &'a GroupSnapshot, leader: &'a Pod) -> Option<GateUpdate<'a>> {
-    // The workers of a previous leader have the same names, so only owned ones can open a gate. An
-    // open gate does not depend on owners, which may be uncached or awaiting adoption.
+    // Mark the group as ready only if this leader's StatefulSet owns all workers, because a
+    // previous leader's workers have the same names. A group that is already ready stays so,
+    // because an owner may only be uncached or awaiting adoption.
     // Tests: `workers_of_a_previous_leader_do_not_open_the_gate`,
     // `group_stays_ready_while_its_sts_is_uncached`.
     let sts = snapshot.owned_worker_sts();
@@ -93,9 +98,9 @@ fn open<'a>(snapshot: &'a GroupSnapshot, leader: &'a Pod) -> Option<GateUpdate<'
     if !named_workers(snapshot).all(is_owned) {
         return None;
     }
-    // The leader is last, because its readiness lets a rollout continue. Only the leader's gate
-    // waits for a rolling update of the worker StatefulSet, because that update cannot proceed
-    // until the workers are ready.
+    // Mark the leader as ready last, because that lets a rollout continue. During a rolling update
+    // of the worker StatefulSet, hold back only the leader, because that update needs ready
+    // workers.
     // Tests: `leader_gate_opens_last_and_only_closing_needs_an_unchanged_pod`,
     // `gates_of_workers_do_not_block_an_update_of_their_stateful_set`.
     let mut pods: Vec<&Pod> = named_workers(snapshot).collect();
@@ -109,10 +114,10 @@ fn open<'a>(snapshot: &'a GroupSnapshot, leader: &'a Pod) -> Option<GateUpdate<'
     Some(GateUpdate::Open(pods))
 }
 
-/// Returns the pods of the LeaderWorkerSet whose gate is open. A terminating pod is left out,
-/// because it has already left the endpoints.
-// Tests:
-// `gates_close_after_one_check_of_the_cause_unless_it_needs_none`, `gate_of_a_pod_that_only_resembles_a_worker_is_not_closed`.
+/// Returns the group's pods whose `group-ready` condition is True. Terminating pods are left out,
+/// because they have already left the Service endpoints.
+// Tests: `gates_close_after_one_check_of_the_cause_unless_it_needs_none`,
+// `gate_of_a_pod_that_only_resembles_a_worker_is_not_closed`.
 fn open_gates(snapshot: &GroupSnapshot) -> Vec<&Pod> {
     let Some(lws) = snapshot.owning_lws() else {
         return Vec::new();
@@ -144,9 +149,10 @@ fn named_workers(snapshot: &GroupSnapshot) -> impl Iterator<Item = &Pod> {
         .filter(|pod| snapshot.has_worker_name(pod))
 }
 
-/// Returns the object to confirm before the `open` gates are closed.
+/// Returns the pod or node that makes the group unready, so that it can be verified before the
+/// `open` pods are marked unready. Returns `None` if no check is needed.
 // Test: `gates_close_after_one_check_of_the_cause_unless_it_needs_none`.
-fn evidence<'a>(snapshot: &'a GroupSnapshot, open: &[&Pod]) -> Option<Unreadiness<'a>> {
+fn cause_to_verify<'a>(snapshot: &'a GroupSnapshot, open: &[&Pod]) -> Option<Unreadiness<'a>> {
     let first_written = open.first()?;
     let group = snapshot.view()?;
     let members = || group.named_members(&snapshot.workers);
@@ -159,7 +165,8 @@ fn evidence<'a>(snapshot: &'a GroupSnapshot, open: &[&Pod]) -> Option<Unreadines
         let lost = members().find_map(|pod| LostPod::find(snapshot, pod))?;
         return Some(Unreadiness::Node(lost));
     };
-    // The first write already has a precondition on its own pod.
+    // If the unready pod is the first one to be written, the resourceVersion precondition of that
+    // write already verifies it.
     if first_written.key() == unready.key() {
         return None;
     }
@@ -167,16 +174,17 @@ fn evidence<'a>(snapshot: &'a GroupSnapshot, open: &[&Pod]) -> Option<Unreadines
 }
 
 impl GateUpdate<'_> {
-    /// Builds the writes. If the evidence is stale, its check aborts the reconcile.
+    /// Builds the writes of the `group-ready` condition. If the API server shows that the cached
+    /// unready pod or node has changed, the reconcile aborts before any of them.
     pub(super) fn steps(self, now: Timestamp) -> Vec<Step> {
         match self {
             Self::Open(pods) => pods
                 .iter()
                 .map(|pod| set_condition(pod, true, now))
                 .collect(),
-            Self::Close { pods, evidence } => {
+            Self::Close { pods, cause } => {
                 let mut steps = Vec::new();
-                match evidence {
+                match cause {
                     Some(Unreadiness::Pod(pod)) => steps.push(steps::verify_unready(pod)),
                     Some(Unreadiness::Node(lost)) => steps.push(lost.verify_node()),
                     None => {}
@@ -194,7 +202,8 @@ fn set_condition(pod: &Pod, is_ready: bool, now: Timestamp) -> Step {
     } else {
         ("False", "WorkerStatefulSetNotReady")
     };
-    // A stale snapshot must not mark a serving group as unready.
+    // Setting the condition to False requires an unchanged pod, so that a stale cache cannot mark a
+    // serving group as unready.
     // Test: `leader_gate_opens_last_and_only_closing_needs_an_unchanged_pod`.
     let precondition = if is_ready {
         Precondition::same_object(&pod.meta)

@@ -1,4 +1,4 @@
-//! Turns the verdict about a group into writes and events.
+//! Turns the decision about a group (its `GroupVerdict`) into writes and events.
 
 use std::sync::Arc;
 
@@ -28,19 +28,19 @@ use crate::plan::{Plan, PlanError, Reason, RecordedFailure};
 pub struct GroupPlan {
     /// The writes, events and errors.
     pub plan: Plan,
-    /// The pod UIDs of the tombstones to drop once all steps have succeeded.
+    /// The UIDs of the deleted pods that the cache can forget once all steps have succeeded.
     pub handled_tombstones: Vec<Uid>,
     /// The UID of the leader, if the plan creates its worker StatefulSet.
     pub creates_workers_for: Option<Uid>,
     /// The entry for `status.recentFailures`, valid once all steps have succeeded.
     pub failure: Option<RecentFailure>,
-    /// The nodes whose deletion this reconcile is the first to find.
+    /// The deleted Nodes that no earlier reconcile has noticed, so the cache must record the time.
     pub deleted_nodes: Vec<Arc<str>>,
 }
 
 impl GroupPlan {
-    /// Records the executed plan in the cache. Tombstones are dropped only if all steps succeeded
-    /// (`is_complete`), so that a retry still sees the failure.
+    /// Records the executed plan in the cache. The cache forgets deleted pods only if all steps
+    /// succeeded (`is_complete`), so that a retry still sees the failure.
     pub fn record_outcome(
         &self,
         cache: &mut Cache,
@@ -103,17 +103,17 @@ pub fn plan(snapshot: &GroupSnapshot, now: Timestamp) -> GroupPlan {
     }
 }
 
-/// Adds the writes that carry out a verdict.
+/// Adds the writes that carry out `verdict` to `plan`.
 ///
-/// A verdict without writes of its own updates the readiness gates, so that a group that cannot
-/// serve stops receiving traffic. Other verdicts leave that to the reconcile that their writes
-/// trigger, because those invalidate the resourceVersion that closing a gate requires.
+/// If the verdict needs no writes, this updates the readiness gates, so that a group that cannot
+/// serve stops receiving traffic. Otherwise the next reconcile updates them, because the writes
+/// change the resourceVersion that the update requires.
 fn emit(snapshot: &GroupSnapshot, verdict: GroupVerdict<'_>, now: Timestamp, plan: &mut Plan) {
     match verdict {
-        GroupVerdict::Wait => emit_gates(readiness_gate::close_if_broken(snapshot), now, plan),
+        GroupVerdict::Wait => emit_gates(readiness_gate::close_if_not_serving(snapshot), now, plan),
         GroupVerdict::Invalid(errors) => {
             plan.errors.extend(errors);
-            emit_gates(readiness_gate::close_if_broken(snapshot), now, plan);
+            emit_gates(readiness_gate::close_if_not_serving(snapshot), now, plan);
         }
         GroupVerdict::TearDown { workers, retained } => {
             if let Some((sts, reason)) = workers {
@@ -127,15 +127,16 @@ fn emit(snapshot: &GroupSnapshot, verdict: GroupVerdict<'_>, now: Timestamp, pla
             plan.steps.extend(exhausted::terminate(&group, None, now));
         }
         GroupVerdict::Exhausted(group, Exhausted::Finalize { counts, retained }) => {
-            // The count is cleared first, so that the new group starts at 0. Test:
-            // `recovery_clears_the_count_and_finalizes_the_leader_last`.
+            // Clear the restart count before removing the finalizers, so that the new group starts
+            // at 0.
+            // Test: `recovery_clears_the_count_and_finalizes_the_leader_last`.
             if let Some(counts) = counts {
                 let clear = steps::patch_lws(group.lws, counts.patch(), Reason::GroupFinalized);
                 plan.steps.push(clear);
             }
             plan.steps.extend(exhausted::finalize(&retained));
         }
-        GroupVerdict::Record(group, failure) => {
+        GroupVerdict::StoreFailure(group, failure) => {
             plan.steps
                 .extend(blame::record(&group, Some(&failure), now));
             plan.steps
@@ -145,8 +146,8 @@ fn emit(snapshot: &GroupSnapshot, verdict: GroupVerdict<'_>, now: Timestamp, pla
             plan.steps.push(respond::store_counts(&group, &counts));
         }
         GroupVerdict::Respond(group, response) => emit_response(&group, response, now, plan),
-        // The crash grace period applies after a lost node, and if a leader exits during the
-        // backoff after a crash.
+        // These two removals may use `crashGracePeriodSeconds`: after a lost node, or if the leader
+        // exits during the backoff that follows a crash.
         // Test: `grace_period_after_a_crash_applies_if_the_leader_exits_later`.
         GroupVerdict::Recreate(
             group,
@@ -166,8 +167,9 @@ fn emit(snapshot: &GroupSnapshot, verdict: GroupVerdict<'_>, now: Timestamp, pla
 fn emit_response(group: &GroupContext<'_>, response: Response, now: Timestamp, plan: &mut Plan) {
     match response {
         Response::Recreate { cause, counts } => {
-            // The count is stored first, so that a crash cannot cause an uncounted restart. Test:
-            // `count_is_stored_with_a_precondition_before_the_deletion`.
+            // Store the restart count before the deletion, so that the restart is counted even if
+            // the manager crashes in between.
+            // Test: `count_is_stored_with_a_precondition_before_the_deletion`.
             if let Some(counts) = counts {
                 plan.steps.push(respond::store_counts(group, &counts));
             }
@@ -191,7 +193,8 @@ fn emit_response(group: &GroupContext<'_>, response: Response, now: Timestamp, p
                 .extend(exhausted::terminate(group, Some(cause), now));
         }
         Response::ExhaustedByMaxRestarts(cause) => {
-            // Only a user can recover an exhausted group, so the limit and count must be current.
+            // First verify that the cached restart limit and count are current, because only a user
+            // can recover an exhausted group.
             // Test: `group_is_not_exhausted_by_a_stale_limit`.
             plan.steps
                 .push(check_owner(Kind::LeaderWorkerSet, &group.lws.meta));
@@ -212,8 +215,8 @@ fn emit_gates(update: Option<GateUpdate<'_>>, now: Timestamp, plan: &mut Plan) {
     }
 }
 
-/// Returns the status entry for the failure that causes the group to be recreated or exhausted, if
-/// there is one. A failure that several reconciles report has the same time in each.
+/// Returns the `status.recentFailures` entry for the failure that recreates or stops the group, if
+/// any. If several reconciles report the same failure, they report the same time.
 fn recent_failure(
     snapshot: &GroupSnapshot,
     verdict: &GroupVerdict<'_>,
@@ -226,13 +229,14 @@ fn recent_failure(
     if let Some(recorded) = RecordedFailure::read(leader) {
         return Some(status_entry(lws, leader, &recorded.cause, recorded.time.0));
     }
-    // Kubernetes replaces a disrupted leader without any write by this controller.
+    // Report an evicted or preempted leader here, because Kubernetes replaces it without any action
+    // by this controller.
     if (leader.meta.is_terminating() || leader.is_terminal())
         && let Some(time) = leader.conditions.disrupted_at()
     {
         return disruption_entry(lws, leader, time);
     }
-    // The reconcile that started the backoff has reported the failure.
+    // Do not report the failure again. The reconcile that started the backoff has reported it.
     if leader.is_recreate_pending() {
         return None;
     }
@@ -251,16 +255,18 @@ fn recent_failure(
     Some(status_entry(lws, leader, &cause, now))
 }
 
-/// Returns the status entry for a leader that was evicted or preempted at `time`, unless that was
-/// planned.
+/// Returns the `status.recentFailures` entry for a leader that was evicted or preempted at `time`.
+/// Returns `None` for a surge eviction, in which lws starts a replacement first.
 fn disruption_entry(lws: &Lws, leader: &Pod, time: Timestamp) -> Option<RecentFailure> {
     let mut cause = PodFailure::new(leader, FailureKind::Deleted).cause();
     if &*leader.reason == EVICTED && lws.spec.disruption_policy.is_some() {
-        // The condition `SurgeEviction` and its events report a move.
+        // A surge eviction is not a failure. The `SurgeEviction` condition and its events report
+        // it.
         if state::eviction_requested_at(&leader.meta).is_some() {
             return None;
         }
-        // The leader is evicted in place of any worker, so its node may not be the drained one.
+        // Report no node. When a worker's node is drained, lws evicts the leader instead, and the
+        // leader may run elsewhere.
         cause.node = Box::default();
     }
     Some(status_entry(lws, leader, &cause, time))
@@ -278,7 +284,7 @@ fn missing_label_errors(snapshot: &GroupSnapshot) -> Vec<PlanError> {
         } else {
             continue;
         };
-        // The wording is that of the upstream Go controller.
+        // This message matches that of the upstream Go controller.
         errors.push(PlanError::new(format!("{key} label is unexpected missing")));
     }
     errors

@@ -1,4 +1,5 @@
-//! Takes a failed group down, with a shorter grace period if its requests can no longer finish.
+//! Deletes the pods of a failed group, with a shorter grace period if its requests can no longer
+//! finish.
 
 use jiff::Timestamp;
 use lws_api::failure::FailureAction;
@@ -11,11 +12,11 @@ use crate::controllers::removal::Removal;
 use crate::model::{Kind, Pod};
 use crate::plan::{Intent, OnError, PodFailureKind, Propagation, Reason, RecordedFailure, Step};
 
-/// Builds the `removal` of a group in which a pod failed.
+/// Builds the steps that delete a group in which a pod failed.
 ///
-/// If `failurePolicy.crashGracePeriodSeconds` applies, the workers are deleted before their leader,
-/// whose deletion starts the garbage collector. The reason is that a second deletion does not
-/// shorten a termination that the kubelet has started.
+/// If `failurePolicy.crashGracePeriodSeconds` applies, the workers are deleted first, with that
+/// grace period. Otherwise the garbage collector would delete them with their full period, which a
+/// second deletion cannot shorten once the kubelet has started.
 // Test: `crash_deletes_workers_first_and_never_extends_a_grace_period`.
 pub(super) fn after_failure(
     group: &GroupContext<'_>,
@@ -25,7 +26,8 @@ pub(super) fn after_failure(
     let mut steps = removal.guards(group.lws);
     let mut leader_grace_period = None;
     if let Some(seconds) = crash_grace_period(group, removal) {
-        // A pod on a lost node keeps its own period, because a force deletion counts from its end.
+        // Do not shorten the grace period of a pod on a lost node, because
+        // `forceDeleteAfterSeconds` counts from the end of that period.
         // Test: `lost_node_shortens_the_grace_period_of_the_pods_on_other_nodes`.
         let is_shortened = |pod: &Pod| {
             pod.grace_period_seconds > seconds
@@ -37,8 +39,9 @@ pub(super) fn after_failure(
             .filter(|pod| !pod.is_leader() && is_shortened(pod))
             .collect();
         if !workers.is_empty() {
-            // If the manager stops here and the node returns, the deleted workers must not count as
-            // a restart. Test: `interrupted_recreation_is_not_counted_if_the_node_returns`.
+            // Store the cause on the leader before deleting the workers. If the manager then stops
+            // and the node returns, the deleted workers do not count as a restart.
+            // Test: `interrupted_recreation_is_not_counted_if_the_node_returns`.
             if let Removal::NodeLost(cause, _) = removal {
                 let action = FailureAction::RecreateGroupAndIgnoreMaxRestarts;
                 steps.push(respond::store_failure(group, action, cause.clone(), now));
@@ -57,8 +60,9 @@ pub(super) fn after_failure(
     steps
 }
 
-/// Returns the grace period of the failure policy, in seconds, after a crash, a missed deadline or
-/// a lost node. After a deletion or an eviction, the running requests can still finish.
+/// Returns `crashGracePeriodSeconds` if the group failed by a crash, a missed deadline or a lost
+/// node. Returns `None` after a deletion or an eviction, because running requests can then still
+/// finish.
 // Tests: `grace_period_is_shortened_unless_a_pod_was_deleted_or_evicted`,
 // `crash_during_the_backoff_of_an_eviction_changes_neither_count_nor_grace_period`.
 fn crash_grace_period(group: &GroupContext<'_>, removal: &Removal<'_>) -> Option<u32> {
@@ -73,9 +77,9 @@ fn crash_grace_period(group: &GroupContext<'_>, removal: &Removal<'_>) -> Option
     }
 }
 
-/// Shortens the grace period in the worker StatefulSet's template, because it may replace deleted
-/// workers before the leader is deleted. `OnDelete` keeps this change from starting a rolling
-/// update.
+/// Shortens the grace period in the worker StatefulSet's template, because the StatefulSet may
+/// replace deleted workers before the leader is deleted. Also sets `OnDelete`, so that this change
+/// starts no rolling update.
 // Test: `only_longer_grace_periods_are_shortened`.
 fn shorten_replacements(group: &GroupContext<'_>, seconds: u32) -> Option<Step> {
     let sts = group.snapshot.owned_worker_sts()?;
@@ -84,7 +88,8 @@ fn shorten_replacements(group: &GroupContext<'_>, seconds: u32) -> Option<Step> 
         "template": {"spec": {"terminationGracePeriodSeconds": seconds}},
     }});
     let step = steps::patch(Kind::StatefulSet, &sts.meta, body, Reason::GroupCrashed);
-    // An admission policy that rejects the patch must not prevent the recovery. Test:
-    // `recreation_continues_if_the_grace_period_cannot_be_shortened`.
+    // Continue after an error, so that an admission policy that rejects the patch cannot prevent
+    // the recreation.
+    // Test: `recreation_continues_if_the_grace_period_cannot_be_shortened`.
     Some(step.on_error(OnError::Continue))
 }

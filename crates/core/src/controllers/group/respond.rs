@@ -1,7 +1,8 @@
-//! Chooses the response to a pod failure: recreate the group, wait for its backoff, or exhaust it.
+//! Chooses the response to a pod failure: recreate the group, wait for its backoff, or stop it
+//! until the user recovers it (the group is then *exhausted*).
 //!
-//! The restart limit (`maxGroupRestarts`) and the backoff come from the current spec instead of
-//! the group's revision, so edits apply without a rollout.
+//! `maxGroupRestarts` and `restartBackoff` come from the current spec instead of the group's
+//! revision, so edits apply without a rollout.
 
 use std::time::Duration;
 
@@ -30,31 +31,32 @@ pub(super) enum Response {
     /// The group is recreated now.
     Recreate {
         cause: PodFailureCause,
-        /// The restart counts including this restart, unless they stay as they are.
+        /// The restart counts to store, including this restart. `None` if no write is needed.
         counts: Option<RestartCounts>,
     },
-    /// The backoff has not ended, so the group is marked for recreation after `wait`.
+    /// The restart backoff has not ended, so the leader is annotated for recreation after `wait`.
     StartBackoff {
         cause: PodFailureCause,
         /// How often the group has been recreated.
         restarts: i32,
         wait: Duration,
     },
-    /// The group is already marked, and its backoff has not ended.
+    /// The leader is already annotated for recreation, and the restart backoff has not ended.
     ContinueBackoff,
-    /// A `FailGroup` rule matched, so the group becomes exhausted.
+    /// A `FailGroup` rule matched, so the group is stopped until the user recovers it.
     ExhaustedByRule(PodFailureCause),
-    /// No restart is left, so the group becomes exhausted.
+    /// The group has reached `maxGroupRestarts`, so it is stopped until the user recovers it.
     ExhaustedByMaxRestarts(PodFailureCause),
     /// The stored restart counts are malformed.
     InvalidCounts(PlanError),
 }
 
-/// Applies the action of the failure policy, the restart limit and the backoff, in that order.
+/// Chooses the response to a failure from the `failurePolicy` action, `maxGroupRestarts` and
+/// `restartBackoff`, in that order.
 ///
-/// For example, with `maxGroupRestarts: 2` and a backoff of 10 s, a group that has been recreated
-/// once must live for 20 s. If it fails after 5 s, the response is `StartBackoff` with a wait of
-/// 15 s, and after that `Recreate` with a count of 2. The next one gets `ExhaustedByMaxRestarts`.
+/// For example, with `maxGroupRestarts: 2` and a base backoff of 10 s, a group that was recreated
+/// once must exist for 20 s. If it fails after 5 s, the response is `StartBackoff` for 15 s, and
+/// then `Recreate` with a count of 2. The next failure gets `ExhaustedByMaxRestarts`.
 pub(super) fn choose(
     group: &GroupContext<'_>,
     cause: PodFailureCause,
@@ -80,8 +82,9 @@ pub(super) fn choose(
     };
     let leader = &group.leader.meta;
     let (revision, index) = (leader.label(label::REVISION), group.index());
-    // This leader's restart is already counted, but its deletion failed or was interrupted. Test:
-    // `interrupted_recreation_is_not_counted_or_delayed_again`.
+    // If this leader's restart is already counted, its deletion failed or was interrupted. Retry
+    // the deletion without counting it again.
+    // Test: `interrupted_recreation_is_not_counted_or_delayed_again`.
     if counts.is_charged(revision, index, &leader.uid) {
         return uncounted(cause);
     }
@@ -117,11 +120,12 @@ pub(super) fn choose(
     }
 }
 
-/// Returns the time from which the `delay` runs, which is usually the creation of the leader.
+/// Returns the time from which the restart backoff `delay` counts. This is usually the creation of
+/// the leader.
 ///
-/// The replacement of an exited Hash leader is created at once, and waits behind its gate for that
-/// leader's delay. If it exits too, a delay from its creation would already be over. So its delay
-/// runs from its exit, but starts at most one delay after its creation.
+/// For an exited leader with Hash identity, it is the exit, but at most `delay` after the creation.
+/// Such a leader may have spent its predecessor's backoff behind a scheduling gate, so a backoff
+/// from its creation could already be over.
 // Test: `rejected_hash_leader_stays_for_the_backoff_without_using_the_restart_limit`.
 fn backoff_start(leader: &Pod, delay: Duration, now: Timestamp) -> Option<Timestamp> {
     let created = leader.meta.creation_timestamp?;
@@ -170,20 +174,23 @@ fn positive(seconds: i32, default: u64) -> u64 {
         .unwrap_or(default)
 }
 
-/// Stores a failure on the leader as a [`RecordedFailure`].
+/// Builds the steps that verify a failure and then store it in an annotation on the leader (a
+/// [`RecordedFailure`]).
 pub(super) fn record_failure(
     group: &GroupContext<'_>,
     failed: &PodFailure<'_>,
     now: Timestamp,
 ) -> Vec<Step> {
     let mut steps = vec![verify_failure_policy(group.lws)];
-    // Unlike a restart, unreadiness can be temporary, so verify that the cached worker is current.
-    // The patch of the leader has its own precondition. Test:
-    // `deadline_checks_that_the_worker_is_still_unready`.
+    // Before acting on a missed deadline, verify with the API server that the worker is still
+    // unready, because it may have recovered. For a leader, the precondition of the patch below
+    // does the same.
+    // Test: `deadline_checks_that_the_worker_is_still_unready`.
     if failed.kind.is_deadline() && !failed.pod.is_leader() {
         steps.push(steps::verify_unready(failed.pod));
     }
-    // The status may already list a disrupted leader at this time, and must not list it twice.
+    // For an evicted leader, use the time of the eviction. `status.recentFailures` may already list
+    // it with that time, and must not list it twice.
     let time = match failed.kind {
         FailureKind::Terminal => failed.time().unwrap_or(now),
         _ => now,
@@ -192,7 +199,8 @@ pub(super) fn record_failure(
     steps
 }
 
-/// Builds the patch that writes a [`RecordedFailure`], without the checks that precede it.
+/// Builds the patch that stores a [`RecordedFailure`] on the leader, without verifying the failure
+/// first.
 pub(super) fn store_failure(
     group: &GroupContext<'_>,
     action: FailureAction,
@@ -211,8 +219,8 @@ pub(super) fn store_counts(group: &GroupContext<'_>, counts: &RestartCounts) -> 
         .context(format!("updating group restart count for {leader}"))
 }
 
-/// Annotates the leader for recreation. The group is then recreated even if the failed pod is
-/// replaced or the manager restarts during the backoff.
+/// Annotates the leader for recreation after the backoff. The annotation ensures that the group is
+/// recreated even if the failed pod is replaced or the manager restarts meanwhile.
 pub(super) fn start_backoff(
     group: &GroupContext<'_>,
     cause: PodFailureCause,

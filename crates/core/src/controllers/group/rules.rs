@@ -13,8 +13,9 @@ pub(super) fn action(
     pod: &Pod,
     restart: Option<&Restart>,
 ) -> FailureAction {
-    // The cluster removed the pod, as in an eviction, a preemption or a `NoExecute` taint. That
-    // says nothing about the workload. Test: `no_disruption_is_counted_under_a_disruption_policy`.
+    // With a `disruptionPolicy`, do not count an eviction, preemption or `NoExecute` taint against
+    // `maxGroupRestarts`, because the workload is not at fault.
+    // Test: `no_disruption_is_counted_under_a_disruption_policy`.
     if restart.is_none()
         && group.lws.spec.disruption_policy.is_some()
         && pod.conditions.is_disrupted()
@@ -26,8 +27,9 @@ pub(super) fn action(
     };
     for rule in &policy.rules {
         let action = rule.action.unwrap_or_default();
-        // A replacement pod cannot rejoin a running group, so a deletion is never ignored. Test:
-        // `deleted_pod_is_never_ignored`.
+        // Skip `Ignore` rules for a deleted pod, because its replacement cannot rejoin a running
+        // group.
+        // Test: `deleted_pod_is_never_ignored`.
         if restart.is_none() && action == FailureAction::Ignore {
             continue;
         }
@@ -67,15 +69,16 @@ fn matches_code(codes: &ExitCodes, code: i32) -> bool {
     match codes.operator {
         Some(ExitCodeOperator::In) => codes.values.contains(&code),
         // Exit code 0 never matches, because it says nothing about the cause: a worker of the vLLM
-        // inference server exits with 0 even when its process is killed. Test:
-        // `first_matching_rule_applies_per_container_and_the_most_severe_action_wins`.
+        // inference server exits with 0 even when its process is killed.
+        // Test: `first_matching_rule_applies_per_container_and_the_most_severe_action_wins`.
         Some(ExitCodeOperator::NotIn) => code != 0 && !codes.values.contains(&code),
         None => false,
     }
 }
 
-/// Returns the restart with the most severe action, and of those the latest, unless all are
-/// ignored or [forgiven](is_forgiven).
+/// Returns the container restart of `pod` with the most severe action, and the latest one if
+/// several tie. Leaves out restarts that a rule ignores, and [early retries of init
+/// containers](is_forgiven).
 pub(super) fn worst_restart<'a>(
     group: &GroupContext<'_>,
     pod: &'a Pod,
@@ -87,19 +90,20 @@ pub(super) fn worst_restart<'a>(
         .max_by_key(|(action, restart)| (*action, restart.finished))
 }
 
-/// Returns whether `restart` is an [init retry](Restart::is_init_retry) that precedes the start of
-/// a group under `RecreateGroupAfterStart`.
+/// Returns whether to ignore `restart` because it is a [retry of an init
+/// container](Restart::is_init_retry) before the group has started, under
+/// `RecreateGroupAfterStart`.
 ///
-/// Other early restarts are only postponed, because a peer may have connected to the process that
-/// exited, and would wait for it forever.
+/// Any other early restart counts once the group has started. A peer may have connected to the
+/// process that exited, and would wait for it forever.
 // Test: `after_start_forgives_init_retries_only_before_the_start`.
 fn is_forgiven(group: &GroupContext<'_>, restart: &Restart) -> bool {
     let has_started = WorkerRecord::read(&group.leader.meta).is_some_and(|record| record.started);
     restart.is_init_retry && group.recreates_on_failure() && group.waits_for_start() && !has_started
 }
 
-/// Returns a restart that is not yet in the pod's [`IgnoredRestarts`], if no such restart is a
-/// failure.
+/// Returns a restart that must be added to the pod's [`IgnoredRestarts`] annotation. Returns `None`
+/// if there is no new restart, or if any new restart is a failure.
 pub(super) fn newly_ignored<'a>(group: &GroupContext<'_>, pod: &'a Pod) -> Option<&'a Restart> {
     if worst_restart(group, pod).is_some() {
         return None;
@@ -107,7 +111,7 @@ pub(super) fn newly_ignored<'a>(group: &GroupContext<'_>, pod: &'a Pod) -> Optio
     new_restarts(pod).next()
 }
 
-/// Returns the restarts that are not recorded as ignored.
+/// Returns the container restarts of `pod` that are not yet in its [`IgnoredRestarts`] annotation.
 // Test: `removed_ignore_rule_affects_only_later_restarts`.
 fn new_restarts(pod: &Pod) -> impl Iterator<Item = &Restart> {
     let ignored = IgnoredRestarts::read(&pod.meta);

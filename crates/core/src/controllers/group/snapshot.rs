@@ -28,13 +28,14 @@ use crate::resources::worker_sts::worker_sts_name;
 pub struct GroupSnapshot {
     /// The leader pod, or `None` if it is gone or not cached yet.
     pub leader: Option<Arc<Pod>>,
-    /// The time from which the leader [is stuck](Cache::stuck_at).
+    /// The time from which a terminating leader counts as [stuck](Cache::stuck_at).
     pub leader_stuck_at: Option<Timestamp>,
     /// The other pods of the group, by ordinal.
     pub workers: Vec<Arc<Pod>>,
     /// The last observed state of each deleted worker whose deletion has not been handled yet.
     pub tombstones: Vec<Tombstone>,
-    /// The last observed state of the previous Ordinal leader, if it failed before its deletion.
+    /// The last observed state of the group's previous leader, if it failed before it was deleted
+    /// (Ordinal identity only).
     pub failed_leader: Option<Arc<Pod>>,
     /// The LeaderWorkerSet that the pods' `leaderworkerset.sigs.k8s.io/name` label refers to.
     pub lws: Option<Arc<Lws>>,
@@ -46,10 +47,10 @@ pub struct GroupSnapshot {
     pub deployment: Option<Arc<Deployment>>,
     /// The ReplicaSet that controls the leader.
     pub replica_set: Option<Arc<ReplicaSet>>,
-    /// All leaders of the LeaderWorkerSet. Empty unless this group has `groupIdentity: Hash` and
-    /// is [exhausted](Pod::is_exhausted).
+    /// All leaders of the LeaderWorkerSet. Filled only if this group has `groupIdentity: Hash` and
+    /// is [exhausted](Pod::is_exhausted) (may not restart again).
     pub leaders: Vec<Arc<Pod>>,
-    /// The ControllerRevision in the leader's revision label.
+    /// The ControllerRevision that the leader's revision label names.
     pub revision: Option<Arc<Revision>>,
     /// All pods that have the same LeaderWorkerSet name and group index labels as the leader,
     /// including the leader itself and the workers of previous leaders.
@@ -65,33 +66,37 @@ pub struct GroupSnapshot {
     pub pods_with_worker_names: Vec<(u32, Arc<Pod>)>,
     /// The StatefulSets that control any of the pods above.
     pub controllers: Vec<Arc<StatefulSet>>,
-    /// The terminating `controllers` whose dependents could include a PersistentVolumeClaim.
+    /// The UIDs of the terminating StatefulSets in `controllers` that may still own a
+    /// PersistentVolumeClaim.
     pub terminating_with_claims: Vec<Uid>,
     /// The Service named after the leader's subdomain.
     pub service: Option<Arc<Service>>,
     /// The Node that the leader is bound to.
     pub node: Option<Arc<Node>>,
-    /// The nodes of the pods and tombstones that are not ready.
+    /// The nodes that are not ready or were deleted, among those of the group's current and deleted
+    /// pods.
     pub lost_nodes: LostNodes,
-    /// The last time at which the node of a pod became ready.
+    /// The latest time at which one of the group's nodes became Ready.
     pub nodes_ready_since: Option<Timestamp>,
     /// Whether the pods on lost nodes could be scheduled on other nodes.
     pub pools: NodePools,
-    /// The group [cannot serve](crate::policies::capacity::cannot_serve). This is observed only
-    /// while its set has yields.
+    /// Whether the group [cannot serve](crate::policies::capacity::cannot_serve), for example
+    /// because its image is missing. Computed only while the set has `status.reclaims`.
     pub cannot_serve: bool,
-    /// The other groups, if this one may be recreated for a deadline.
+    /// The state of the set's other groups, which can delay this group's recreation after a missed
+    /// deadline.
     pub pacing: Option<PacingSnapshot>,
-    /// Whether the group is serving, and its `disruptionPolicy` lets it be evicted sooner or later.
+    /// Whether the group is serving, and its `disruptionPolicy` allows at least one group to be
+    /// down.
     pub is_evictable: bool,
-    /// The failures that count against nodes, if `avoidNodes` is set.
+    /// The log of failures by node, if `capacityPolicy.avoidNodes` is set.
     pub failure_log: Option<FailureLog>,
     /// The gang scheduling objects of this group.
     pub gangs: GangSnapshot,
 }
 
-/// Takes a snapshot of the group whose leader pod is `key`. Returns `None` if the group has neither
-/// pods nor tombstones.
+/// Takes a snapshot of the group whose leader pod is `key`. Returns `None` if the cache has neither
+/// existing nor recently deleted pods of the group.
 pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<GroupSnapshot> {
     let group = cache.group(key)?;
     let leader = cache.pod(key).filter(|pod| pod.is_leader());
@@ -161,7 +166,8 @@ fn observe_leader(leader: &Arc<Pod>, cache: &Cache, snapshot: &mut GroupSnapshot
     if let Some(lws_key) = leader.meta.lws_key() {
         let index = leader.meta.label(label::GROUP_INDEX);
         snapshot.pods_with_index = cache.pods_with_index(&lws_key, index).cloned().collect();
-        // The other leaders are needed only to finalize an exhausted Hash group.
+        // The other leaders are needed only to decide whether an exhausted group with Hash identity
+        // can be removed.
         if leader.is_exhausted() && leader.is_hash() {
             snapshot.leaders = cache.leaders_of(&lws_key).cloned().collect();
         }
@@ -174,19 +180,24 @@ fn observe_leader(leader: &Arc<Pod>, cache: &Cache, snapshot: &mut GroupSnapshot
             snapshot.pools = NodePools::observe(lws, cache);
         }
         if lws.status.reclaims.is_some() {
-            snapshot.cannot_serve =
-                NonServingGroup::reclaimable(leader, lws, has_unusable_role(lws, cache), cache)
-                    .is_some();
+            snapshot.cannot_serve = NonServingGroup::if_unable_to_serve(
+                leader,
+                lws,
+                has_unusable_role(lws, cache),
+                cache,
+            )
+            .is_some();
         }
         snapshot.pacing = PacingSnapshot::observe(lws, leader, &snapshot.workers, cache);
-        // A manager that may not evict deletes the leader instead.
+        // If `disruptionPolicy` is disabled in this installation, the manager may not evict pods,
+        // so it deletes the leader instead.
         snapshot.is_evictable =
             !cache.capabilities().disabled.disruption_policy && is_evictable(lws, leader, cache);
         snapshot.gangs = GangSnapshot::observe_group(lws, leader, cache);
     }
 }
 
-/// Finds the leader's worker StatefulSet, or else the one that has the name it needs.
+/// Returns the leader's worker StatefulSet, or else any StatefulSet that has the same name.
 fn worker_sts<'a>(leader: &Pod, cache: &'a Cache) -> Option<&'a Arc<StatefulSet>> {
     cache
         .worker_sts_of(leader)
@@ -223,7 +234,7 @@ fn controllers(snapshot: &GroupSnapshot, cache: &Cache) -> Vec<Arc<StatefulSet>>
         .chain(snapshot.pods_with_worker_names.iter().map(|(_, pod)| pod));
     let mut found: Vec<Arc<StatefulSet>> = Vec::new();
     for owner in pods.filter_map(|pod| pod.meta.controller_ref.as_ref()) {
-        // All workers of a group have the same controller.
+        // Skip duplicates, because all workers of a group have the same StatefulSet.
         if found.iter().all(|sts| sts.meta.uid != owner.uid) {
             found.extend(cache.stateful_set_by_uid(&owner.uid).cloned());
         }
@@ -232,7 +243,8 @@ fn controllers(snapshot: &GroupSnapshot, cache: &Cache) -> Vec<Arc<StatefulSet>>
 }
 
 impl GroupSnapshot {
-    /// Returns the view that defines the group's states, or `None` if it has no leader.
+    /// Returns a [`GroupView`], which tells whether the group is ready or can serve. Returns `None`
+    /// if the group has no leader.
     pub fn view(&self) -> Option<GroupView<'_>> {
         let leader = self.leader.as_deref()?;
         Some(GroupView::new(leader, self.worker_sts.as_deref()))
@@ -266,8 +278,8 @@ impl GroupSnapshot {
         self.view()?.worker_sts()
     }
 
-    /// Returns the worker StatefulSet if the garbage collector will delete it after the terminating
-    /// leader, so that deleting it earlier changes only the timing.
+    /// Returns the worker StatefulSet if the leader is terminating and the garbage collector will
+    /// delete the StatefulSet afterward. It is then safe to delete it earlier.
     pub(super) fn worker_sts_awaiting_collection(&self) -> Option<&StatefulSet> {
         let leader = &self.leader.as_ref()?.meta;
         if !leader.is_terminating() || leader.orphans_dependents() {
@@ -277,9 +289,8 @@ impl GroupSnapshot {
             .filter(|sts| !sts.meta.is_terminating())
     }
 
-    /// Returns whether `pod` descends from a workload that is not one of `lws`, whatever its name
-    /// and labels. A pod whose controller is gone is not foreign, because it holds a name that the
-    /// group needs.
+    /// Returns whether `pod` belongs to a workload that `lws` does not own, whatever its name and
+    /// labels. Returns false if the pod's controller is gone, so that lws can free the pod's name.
     pub(super) fn has_foreign_controller(&self, lws: &Lws, pod: &Pod) -> bool {
         let owner = pod.meta.controller_ref.as_ref();
         if !pod.is_leader()
@@ -292,13 +303,13 @@ impl GroupSnapshot {
         has_foreign_workload(lws, self.leader_sts.as_deref(), self.deployment.as_deref())
     }
 
-    /// Returns the group's LeaderWorkerSet, or `None` if it was deleted, even if a new one has its
-    /// name.
+    /// Returns the group's LeaderWorkerSet, or `None` if it was deleted, even if a new one has the
+    /// same name.
     pub(super) fn owning_lws(&self) -> Option<&Arc<Lws>> {
         let lws = self.lws.as_ref()?;
         let pod = self.leader.as_ref().or_else(|| self.workers.first())?;
-        // A pod that predates the LeaderWorkerSet belonged to an earlier one, unless it was
-        // adopted.
+        // A pod that is older than the LeaderWorkerSet belongs to a deleted set of the same name,
+        // unless the new set has adopted it.
         if let Some(pod_created) = pod.meta.creation_timestamp
             && let Some(lws_created) = lws.meta.creation_timestamp
             && pod_created < lws_created
@@ -309,7 +320,8 @@ impl GroupSnapshot {
         Some(lws)
     }
 
-    /// Returns whether a LeaderWorkerSet that the cache lacks controls the leader workload.
+    /// Returns whether the leaders' StatefulSet or Deployment is controlled by a LeaderWorkerSet
+    /// that is not in the cache.
     pub(super) fn has_uncached_lws(&self) -> bool {
         let cached = self.lws.as_ref().map(|lws| &lws.meta.uid);
         let sts = self.leader_sts.iter().map(|sts| &sts.meta);
@@ -336,14 +348,16 @@ impl GroupSnapshot {
         }
     }
 
-    /// Returns whether the LeaderWorkerSet controller has yet to stop the worker StatefulSet from
-    /// deleting PersistentVolumeClaims, or to adopt or delete the group's ownerless objects.
+    /// Returns whether the group must wait for the LeaderWorkerSet controller to fix owner
+    /// references. That is the case if the worker StatefulSet still owns PersistentVolumeClaims, or
+    /// if that StatefulSet or the Service has no owner.
     pub(super) fn awaits_ownership(&self, lws: &Lws, leader: &Pod) -> bool {
         if let Some(sts) = &self.worker_sts
             && is_worker_sts(sts, lws.key())
         {
             let is_live = sts.meta.is_controlled_by(&leader.meta.uid) && !sts.meta.is_terminating();
-            // Recreating the group now would delete its claims with the StatefulSet.
+            // Recreating the group now would delete the StatefulSet, and with it the
+            // PersistentVolumeClaims.
             if is_live && self.endangers_claims {
                 return true;
             }
@@ -375,8 +389,8 @@ impl GroupSnapshot {
         self.view().is_some_and(|group| group.has_worker_name(pod))
     }
 
-    /// Returns whether the leader has no worker StatefulSet, and an ordinal beyond the replicas of
-    /// both the LeaderWorkerSet and the leader StatefulSet.
+    /// Returns whether the leader's ordinal is beyond the `replicas` of both the LeaderWorkerSet
+    /// and the leader StatefulSet, and the leader has no workers yet.
     pub(super) fn is_out_of_range(&self, lws: &Lws, leader: &Pod) -> bool {
         let (Some(sts), Some(index)) = (self.owned_leader_sts(lws), leader.meta.group_index())
         else {
@@ -401,12 +415,14 @@ fn is_owned(meta: &Meta, selector: Option<&CompactMap>, lws: &Lws) -> bool {
     meta.is_controlled_by(&lws.meta.uid) || is_orphan(meta, selector, lws.key())
 }
 
-/// Returns whether the recorded owner chain of a deleted pod leads to `leader`.
+/// Returns whether a deleted pod was a worker of `leader`, according to the owners that were cached
+/// at its deletion.
 pub(super) fn was_worker_of(leader: &Meta, tombstone: &Tombstone) -> bool {
     descends_from(leader, &tombstone.pod, tombstone.sts_owner.as_ref())
 }
 
-/// Returns whether `leader` controls the pod, or is `sts_owner`, the controller of its StatefulSet.
+/// Returns whether `leader` controls `pod`, directly or through a StatefulSet. `sts_owner` is the
+/// controller of the pod's StatefulSet.
 fn descends_from(leader: &Meta, pod: &Pod, sts_owner: Option<&ControllerRef>) -> bool {
     let owner = match pod.meta.controller_ref.as_ref() {
         Some(owner) if owner.kind == "StatefulSet" => sts_owner,

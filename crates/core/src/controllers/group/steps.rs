@@ -5,9 +5,9 @@ use serde_json::Value;
 use crate::model::{Kind, Lws, Meta, Pod, StatefulSet, Target};
 use crate::plan::{Intent, Precondition, Propagation, Reason, Step, Subresource};
 
-/// Deletes a worker StatefulSet with foreground propagation, unless it has changed. It may have
-/// been orphaned, or be orphaning its pods, which a second deletion would override. The deletion is
-/// reported on `lws`, unless that set is gone.
+/// Deletes a worker StatefulSet with foreground propagation, and reports that in an event on `lws`.
+/// The StatefulSet must be unchanged, so that this cannot override a later deletion with
+/// `--cascade=orphan`.
 pub(super) fn delete_stateful_set(lws: Option<&Lws>, sts: &StatefulSet, reason: Reason) -> Step {
     let intent = Intent::delete(
         Target::of(Kind::StatefulSet, &sts.meta),
@@ -33,14 +33,15 @@ pub(super) fn patch_pod(pod: &Pod, body: Value, reason: Reason) -> Step {
     Step::new(reason, Intent::patch_unchanged(Kind::Pod, &pod.meta, body))
 }
 
-/// Patches a LeaderWorkerSet unless it has changed. All groups share the annotation with the
-/// restart counts.
+/// Patches a LeaderWorkerSet unless it has changed. All groups store their restart counts in one
+/// annotation, so a stale patch could overwrite another group's count.
 pub(super) fn patch_lws(lws: &Lws, body: Value, reason: Reason) -> Step {
     let intent = Intent::patch_unchanged(Kind::LeaderWorkerSet, &lws.meta, body);
     Step::new(reason, intent)
 }
 
-/// Checks that a pod that is cached as unready has not changed since.
+/// Builds the step that asks the API server whether an unready pod still has its cached
+/// resourceVersion.
 pub(super) fn verify_unready(pod: &Pod) -> Step {
     let intent = Intent::assert_unchanged(Kind::Pod, &pod.meta, Subresource::None);
     Step::new(Reason::WorkersUnready, intent)

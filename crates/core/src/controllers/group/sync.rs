@@ -1,5 +1,5 @@
-//! Maintains a group that keeps its pods: its children, its readiness gates, and the annotations
-//! that later failure detection relies on.
+//! Maintains a group that is not being recreated: its Service, PodGroups and worker StatefulSet,
+//! its readiness gates, and the annotations that failure detection relies on.
 
 use jiff::Timestamp;
 use lws_api::names::annotation;
@@ -14,34 +14,36 @@ use crate::plan::events::{Action, Event};
 use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::{Plan, Reason, Step};
 
-/// The changes to a group that keeps its pods, in the order of the writes.
+/// The changes to a group that is not being recreated, in the order of the writes.
 pub(super) struct GroupSync<'a> {
     pub children: GroupChildren<'a>,
     gates: Option<GateUpdate<'a>>,
     record: Option<MissingAnnotation<'a>>,
     /// Whether all pods are ready for the first time, which ends the startup deadline.
     completes_startup: bool,
-    /// The [`UnreadyRecord`] that the leader should have.
+    /// The [`UnreadyRecord`] annotation that the leader should have. It stores when the running
+    /// deadline began.
     unready: Option<UnreadyRecord>,
-    /// Whether a pod has failed that does not count yet, because the group has not started.
+    /// Whether a pod has failed, but `RecreateGroupAfterStart` keeps the group until all its pods
+    /// have started.
     has_postponed_failure: bool,
 }
 
 /// An annotation that later failure detection relies on, and that is not stored yet.
 enum MissingAnnotation<'a> {
-    /// The leader's [`WorkerRecord`], which reveals a worker that is replaced while no manager is
-    /// watching.
+    /// The digest of the workers' UIDs ([`WorkerRecord`]) on the leader. It reveals a worker that
+    /// is replaced while no manager is running.
     // Test: `missing_or_replaced_worker_is_a_counted_failure`.
     Workers { pods: Vec<&'a Pod>, started: bool },
-    /// The [`IgnoredRestarts`] of these pods. A restart count never resets, so without them the
-    /// removal of a rule would recreate every group that it ever applied to, and the start of a
-    /// group would make the retries of its init containers count.
+    /// The [`IgnoredRestarts`] annotation of these pods. A container's restart count never resets,
+    /// so lws must remember which restarts it ignored. Otherwise they would recreate the group
+    /// later, for example when the user removes the `Ignore` rule.
     // Test: `removed_ignore_rule_affects_only_later_restarts`.
     IgnoredRestarts(Vec<(&'a Pod, &'a Restart)>),
 }
 
-/// Decides which changes are made in this reconcile. Every write triggers another reconcile, so
-/// whatever is left out follows there.
+/// Decides which changes to make to the group in this reconcile. Every write triggers another
+/// reconcile, which makes the remaining changes.
 pub(super) fn assess<'a>(
     group: &GroupContext<'a>,
     children: GroupChildren<'a>,
@@ -49,15 +51,15 @@ pub(super) fn assess<'a>(
     has_postponed_failure: bool,
 ) -> GroupSync<'a> {
     let gates = match children.workers {
-        // The readiness gates are left to the reconcile that a change of the children triggers.
-        // Without such a change they are updated now, because the obstacle may last.
+        // If this reconcile writes the Service or a PodGroup, leave the readiness gates to the next
+        // one. Otherwise update them now, because the workers may be blocked for a long time.
         // Test: `service_conflict_does_not_block_readiness`.
         Workers::Unprepared(_) if children.has_changes() => None,
         _ => readiness_gate::assess(group, children.creates_workers()),
     };
-    // Restarts are recorded with a resourceVersion precondition, which an earlier write could
-    // invalidate. The worker record is written after them, because init retries are no longer
-    // forgiven once the start is recorded.
+    // Write the annotations only if nothing else changes, because another write could invalidate
+    // their resourceVersion precondition. Store ignored restarts before the worker UIDs: once those
+    // mark the group as started, retries of init containers count as failures.
     // Test: `ignored_restart_is_recorded_before_the_worker_uids`.
     let record = if children.has_changes() || gates.is_some() {
         None
@@ -74,7 +76,8 @@ pub(super) fn assess<'a>(
     }
 }
 
-/// Returns the workers of a complete group that has no [`WorkerRecord`] yet.
+/// Returns the workers whose UIDs must be stored on the leader, once all of them exist. Returns
+/// `None` if the UIDs are already stored.
 fn unrecorded_workers<'a>(group: &GroupContext<'a>) -> Option<MissingAnnotation<'a>> {
     if !group.recreates_on_failure() || WorkerRecord::read(&group.leader.meta).is_some() {
         return None;
@@ -86,7 +89,8 @@ fn unrecorded_workers<'a>(group: &GroupContext<'a>) -> Option<MissingAnnotation<
     if count == 0 || pods.len() != count || !pods.iter().all(is_live) {
         return None;
     }
-    // If failures count only after the start, a worker may still be replaced until then.
+    // Under `RecreateGroupAfterStart`, store the UIDs only once all pods have started, because a
+    // worker may be replaced until then.
     let started = group.members().all(|pod| pod.phase != Phase::Pending);
     if !started && group.waits_for_start() {
         return None;
@@ -106,15 +110,17 @@ fn unrecorded_restarts<'a>(group: &GroupContext<'a>) -> Option<MissingAnnotation
     Some(MissingAnnotation::IgnoredRestarts(restarts))
 }
 
-/// Returns whether a group is ready and not yet marked as having been ready.
+/// Returns whether the group is ready for the first time, so that its leader must be annotated as
+/// having been ready.
 fn completes_startup(group: &GroupContext<'_>) -> bool {
     group.lws.records_readiness()
         && !state::was_ready(&group.leader.meta)
         && group.are_containers_ready()
 }
 
-/// Returns the record of a group whose deadline is running, if it needs one. `delayed_since` is the
-/// start of a deadline that has passed, if the group waits for the recreation of others.
+/// Returns the annotation that stores when the group's running deadline began, or `None` if the pod
+/// statuses already show that. `delayed_since` is set if the deadline has passed, but other groups
+/// are recreated first.
 pub(super) fn unready_record(
     group: &GroupContext<'_>,
     delayed_since: Option<Timestamp>,
@@ -150,33 +156,25 @@ impl GroupSync<'_> {
             }
             None => {}
         }
+        let annotate = |body, reason| steps::patch(Kind::Pod, &leader.meta, body, reason);
         if self.completes_startup {
             let body = MetadataPatch::annotations([state::encode_was_ready(&leader.meta)]).body();
-            plan.steps.push(steps::patch(
-                Kind::Pod,
-                &leader.meta,
-                body,
-                Reason::StartupCompleted,
-            ));
+            plan.steps.push(annotate(body, Reason::StartupCompleted));
         }
         if self.unready != UnreadyRecord::read(&leader.meta) {
             let value = self.unready.map(|record| record.encode(&leader.meta).1);
             let body = MetadataPatch::annotation(annotation::GROUP_UNREADY, value).body();
-            plan.steps.push(steps::patch(
-                Kind::Pod,
-                &leader.meta,
-                body,
-                Reason::UnreadyRecordDiffers,
-            ));
+            plan.steps
+                .push(annotate(body, Reason::UnreadyRecordDiffers));
         }
     }
 }
 
-/// Stores the [`WorkerRecord`] on the leader.
+/// Stores the digest of the workers' UIDs ([`WorkerRecord`]) on the leader.
 ///
-/// The scheduler and the kubelet update the leader at just this time, so a resourceVersion
-/// precondition would often fail. None is needed: however stale the cache is, `workers` were once
-/// the complete group of this leader, and the loss of any of them since then is a failure.
+/// The patch has no resourceVersion precondition, which would often fail because the scheduler and
+/// the kubelet update the leader at this time. A stale cache is harmless: `workers` were once this
+/// leader's complete group, so losing any of them is a failure.
 // Test: `recording_the_worker_uids_does_not_conflict_with_updates_of_the_leader`.
 fn record_workers(leader: &Pod, workers: &[&Pod], started: bool) -> Step {
     let record = WorkerRecord::encode(&leader.meta, workers, started);
@@ -184,7 +182,7 @@ fn record_workers(leader: &Pod, workers: &[&Pod], started: bool) -> Step {
     steps::patch(Kind::Pod, &leader.meta, body, Reason::WorkersRecorded)
 }
 
-/// Records all restarts of `pod` as ignored. The event names `restart`.
+/// Annotates `pod` to mark all its restarts so far as ignored, and reports `restart` in an event.
 fn record_ignored(group: &GroupContext<'_>, pod: &Pod, restart: &Restart) -> Step {
     let body = MetadataPatch::annotations([IgnoredRestarts::encode(pod)]).body();
     let note = format!(
@@ -196,7 +194,8 @@ fn record_ignored(group: &GroupContext<'_>, pod: &Pod, restart: &Restart) -> Ste
     steps::patch_pod(pod, body, Reason::RestartIgnored).event_on_success(event.related(pod))
 }
 
-/// Returns a warning if an unschedulable member keeps a failed group from being recreated.
+/// Returns a warning if an unschedulable pod keeps a failed group from being recreated under
+/// `RecreateGroupAfterStart`.
 fn unschedulable_member(group: &GroupContext<'_>) -> Option<Event> {
     let pod = group.members().find(|pod| pod.is_unschedulable())?;
     let note = format!(

@@ -47,7 +47,7 @@ pub(super) fn create_revision(context: &LwsContext<'_>, plan: &mut Plan) {
     plan.steps.push(step.on_error(OnError::SkipToStatus));
 }
 
-/// Writes the leader workload and the shared Service.
+/// Writes the leader StatefulSet or Deployment, and the shared Service.
 pub(super) fn write_workload(
     context: &LwsContext<'_>,
     plan: &mut Plan,
@@ -75,11 +75,12 @@ pub(super) fn write_workload(
     ensure_service(context, plan);
 }
 
-/// Builds the steps of a [`Workaround`].
+/// Builds the writes for a [`Workaround`]: a change that the StatefulSet or Deployment controller
+/// would not make by itself.
 pub(super) fn workaround_steps(lws: &Lws, workaround: &Workaround<'_>) -> Vec<Step> {
     let steps = match workaround {
-        // Server-side apply cannot remove `rollingUpdate` if another field manager shares it, such
-        // as the tool that restored the StatefulSet from a backup.
+        // Use a patch, because server-side apply cannot remove `rollingUpdate` if another field
+        // manager shares it. A tool that restored the StatefulSet from a backup is one example.
         Workaround::SwitchToOnDelete(sts) => {
             let intent = Intent::patch_unchanged(Kind::StatefulSet, &sts.meta, on_delete_patch());
             vec![Step::new(Reason::GroupBlocksRollout, intent)]
@@ -99,8 +100,8 @@ pub(super) fn workaround_steps(lws: &Lws, workaround: &Workaround<'_>) -> Vec<St
         .collect()
 }
 
-/// Verifies that the DisaggregatedSet of a child with `whenDeleted: Delete` still exists. The
-/// claims of a new leader workload would otherwise never get an owner.
+/// With `whenDeleted: Delete`, checks that the parent DisaggregatedSet still exists. Otherwise the
+/// PersistentVolumeClaims of a new leader StatefulSet would never get an owner.
 fn check_before_creating_claims(context: &LwsContext<'_>, plan: &mut Plan) {
     if RetentionPolicy::new(&context.lws.spec).when_deleted
         && let Some(retention) = &context.snapshot.retention
@@ -139,10 +140,9 @@ fn apply_workload(
 ) {
     let upgrade_managed_fields =
         workload.needs_managed_fields_upgrade || workload.meta.controller_ref.is_none();
-    // A step follows from the previous one, which the cache may lack: the initial LIST can be older
-    // than the last write, and a manager that has lost the Lease can still have a request in
-    // flight. So the apply is conditional, like the updates of Kubernetes' Deployment controller.
-    // An adoption is guarded by the resource version of the LWS instead.
+    // Each rollout step depends on the previous write, which a stale cache may lack, for example
+    // after a leader election. So require an unchanged resource version, as the Deployment
+    // controller does. When adopting an orphan, the resource version of the LWS is checked instead.
     let precondition = if workload.meta.controller_ref.is_some() {
         Precondition::unchanged(workload.meta)
     } else {
@@ -162,7 +162,8 @@ fn apply_workload(
 /// a Service of that name, it is left alone, as upstream does.
 fn ensure_service(context: &LwsContext<'_>, plan: &mut Plan) {
     let lws = context.lws;
-    // An existing Service is kept after a policy change, because old groups still use it.
+    // After a change of `subdomainPolicy`, keep an existing Service, because old groups still use
+    // it.
     if lws.spec.subdomain_policy() != SubdomainPolicy::Shared {
         return;
     }
@@ -201,7 +202,8 @@ pub(super) fn write_pdbs(context: &LwsContext<'_>, plan: &mut Plan, writes: Vec<
         return;
     };
     for write in writes {
-        // The reconcile checks the LWS once, for all writes that need it.
+        // Skip the staleness check of the LWS here. The reconcile makes that check once for all
+        // writes.
         if !matches!(write, PdbWrite::CheckOwner) {
             plan.steps.push(pdbs.step(write).purpose(Purpose::LwsChild));
         }

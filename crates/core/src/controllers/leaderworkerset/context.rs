@@ -23,33 +23,33 @@ use crate::status::template_check::TEMPLATE_REJECTED;
 pub(crate) struct LwsContext<'a> {
     pub snapshot: &'a LwsSnapshot,
     pub lws: &'a Lws,
-    /// The kind of the [`LeaderWorkload`].
+    /// The kind of the [`LeaderWorkload`]: StatefulSet or Deployment.
     pub kind: Kind,
     pub workload: WorkloadOwnership<'a>,
     pub limits: RolloutLimits,
     pub revision: CurrentRevision,
-    /// The template has changed, but is not rolled out because the spec has unsupported values.
-    /// `revision` is then that of the leader workload.
+    /// Whether a changed template is not rolled out because the spec has unsupported values. If so,
+    /// `revision` is the revision that is already running.
     pub defers_template: bool,
-    /// The rollout towards `revision` is paused.
+    /// Whether the user has paused the rollout.
     pub is_paused: bool,
-    /// The stop that the leader workload keeps recording, although `revision` is the old one.
+    /// Why the rollout is stopped, if `revision` is the old revision that is kept at 0 replicas.
     pub kept_stop: Option<StopCause>,
     /// The name prefix of the ComputeDomains of `revision`, if its groups get any.
     domain_prefix: Option<String>,
 }
 
-/// A reason why no write can be planned.
+/// Why a reconcile cannot plan any write.
 #[derive(Debug)]
 pub(crate) enum Blocked {
-    /// The leader workload is terminating or awaits garbage collection.
+    /// The leader StatefulSet or Deployment is terminating or awaits garbage collection.
     Leftover,
     /// `maxUnavailable` or `maxSurge` is invalid.
     InvalidLimit(InvalidLimit),
 }
 
 impl<'a> LwsContext<'a> {
-    /// Classifies the leader workload and selects the revision.
+    /// Determines who owns the leader StatefulSet or Deployment, and which revision to run.
     pub fn new(snapshot: &'a LwsSnapshot) -> Result<Self, Blocked> {
         let lws = &*snapshot.lws;
         let kind = workload_kind(lws);
@@ -101,10 +101,11 @@ impl<'a> LwsContext<'a> {
     }
 
     /// Returns whether the leader template gets the annotation for
-    /// `podTerminationPolicy: Parallel`, which preserves the policy after the LWS is deleted.
+    /// `podTerminationPolicy: Parallel`. The annotation keeps the policy in effect after the LWS is
+    /// deleted.
     ///
-    /// The annotation follows the spec only with a new revision, so changing the policy restarts no
-    /// pod. After a rollback it is taken from the remaining leaders of that revision.
+    /// Only a new revision takes the value from the spec, so changing the policy restarts no pod. A
+    /// rollback takes the value from the remaining leaders of the restored revision.
     fn parallel_termination(&self) -> bool {
         let is_current = |meta: &Meta| meta.label(label::REVISION) == self.revision.key;
         if let Some(workload) = self.workload.owned()
@@ -119,9 +120,10 @@ impl<'a> LwsContext<'a> {
         self.lws.spec.pod_termination_policy() == PodTerminationPolicy::Parallel
     }
 
-    /// Returns the [baseline](LeaderWorkload::baseline) to keep while a rollout waits for a valid
-    /// template. Replicas that were added together with a rejected template do not count against
-    /// `maxUnavailable` until they are ready.
+    /// While the API server rejects the new template, returns the
+    /// [baseline](LeaderWorkload::baseline) (the group count before the rollout) to keep. Replicas
+    /// that were added with that template then count against `maxUnavailable` only once they are
+    /// ready.
     pub fn pending_baseline(&self) -> Option<u32> {
         if !self.reports_rejection() {
             return None;
@@ -138,7 +140,7 @@ impl<'a> LwsContext<'a> {
     }
 }
 
-/// Returns the revision of the live spec, compared with the one that `workload` runs.
+/// Returns the revision of the live spec, and whether it differs from the one that `workload` runs.
 pub(crate) fn current_revision(
     snapshot: &LwsSnapshot,
     kind: Kind,
@@ -147,7 +149,8 @@ pub(crate) fn current_revision(
     if workload.is_some_and(|workload| compute_domains::is_dormant(snapshot, workload)) {
         let without_domains = snapshot.lws.with_group_domains(false);
         let revision = revision_of(&without_domains, snapshot, kind, workload);
-        // A rollback must return to the key that the remaining groups have.
+        // Keep ignoring the request for ComputeDomains unless the template is new, so that a
+        // rollback returns to the revision key of the remaining groups.
         if !revision.template_changed || matches!(revision.object, RevisionObject::Existing(_)) {
             return revision;
         }
@@ -168,8 +171,7 @@ fn revision_of(
     })
 }
 
-/// Returns the revision that `workload` runs. `fallback` stands in for a missing
-/// ControllerRevision.
+/// Returns the revision that `workload` runs. Uses `fallback` if its ControllerRevision is missing.
 fn running_revision(
     snapshot: &LwsSnapshot,
     workload: LeaderWorkload<'_>,

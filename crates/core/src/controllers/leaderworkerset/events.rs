@@ -37,8 +37,9 @@ pub(super) fn creating_revision(
     Event::normal(lws, "CreatingRevision", Action::Create, message).related(revision)
 }
 
-/// Reports that the leader workload gets the old template of `effective` instead of that of `spec`.
-/// Returns `None` for the other sources of a template, which have the event of their condition.
+/// Builds the `TemplateRestored` event, which says that the old revision of `effective` runs
+/// instead of the revision of `spec`. Returns `None` for a `source` that a condition already
+/// reports.
 pub(super) fn template_restored(
     spec: &LwsContext<'_>,
     effective: &LwsContext<'_>,
@@ -95,7 +96,7 @@ fn lowercase_kind(kind: Kind) -> String {
     kind.name().to_lowercase()
 }
 
-/// Reports that the set is scaled while its rollout is stopped.
+/// Reports that the set is scaled while its rollout is paused or past its progress deadline.
 pub(super) fn scaled_while_stopped(lws: &Lws, cause: StopCause) -> Event {
     let state = match cause {
         StopCause::Paused => "paused",

@@ -1,9 +1,10 @@
-//! Decides how many spare groups a set runs for its
-//! [moves](crate::policies::disruption::surge_evictions).
+//! Decides how many surge groups a set runs for [surge
+//! evictions](crate::policies::disruption::surge_evictions), which start a group's replacement
+//! before evicting the group.
 //!
-//! The spares are added to the replicas of the leader workload, like the surge of a rollout. With
-//! Hash identity, a spare stays and takes the place of the evicted group. With Ordinal identity,
-//! the evicted index returns, and the spare serves until then.
+//! Surge groups are added to the replicas of the leader StatefulSet or Deployment. With Hash
+//! identity, the surge group permanently replaces the evicted group. With Ordinal identity, it
+//! serves only until the evicted index has been recreated.
 
 use jiff::Timestamp;
 
@@ -11,29 +12,31 @@ use super::limits::RolloutLimits;
 use crate::controllers::hash_leaders::{LeaderState, age};
 use crate::model::Pod;
 use crate::model::numbers::count;
-use crate::policies::disruption::surge_evictions::{EvictionCandidate, SurgeEvictions};
+use crate::policies::disruption::surge_evictions::{ObservedGroup, SurgeEvictions};
 
-/// The spare groups of a set with `groupIdentity: Hash`.
+/// The extra groups that a set with `groupIdentity: Hash` runs to replace groups before their
+/// eviction.
 #[derive(Debug, Default)]
 pub(super) struct HashEvictionSurge<'a> {
     /// The replicas that are added to the Deployment.
     pub replicas: u32,
-    /// How many of the added replicas may start. The others only replace an evicted leader in its
-    /// ReplicaSet.
+    /// How many of the added replicas may be scheduled. The rest stay gated, and only keep the
+    /// ReplicaSet's size until an evicted leader is gone.
     pub slots: u32,
-    /// The groups that the ReplicaSet should remove first when spares are withdrawn.
+    /// The leaders that the ReplicaSet should delete first when the added replicas are removed.
     pub unneeded: Vec<&'a Pod>,
 }
 
-/// Decides on the spares of a Deployment without a rollout.
+/// Decides how many replicas to add to the leader Deployment for waiting evictions, and which
+/// groups to remove afterwards. Not used during a rollout.
 pub(super) fn for_hash(
     surge_evictions: &SurgeEvictions,
     limits: RolloutLimits,
     now: Timestamp,
 ) -> HashEvictionSurge<'_> {
     let slots = requested(surge_evictions, limits, now);
-    // The replicas stay until the evicted leader is gone. By then, the ReplicaSet has replaced it
-    // with a gated leader, which it removes first.
+    // Keep the added replica until the evicted leader is gone. By then, the ReplicaSet has replaced
+    // that leader with a gated pod, which a scale-down deletes first.
     // Test: `hash_replicas_stay_until_the_evicted_leader_is_gone`.
     let evicted = count(
         surge_evictions
@@ -45,14 +48,15 @@ pub(super) fn for_hash(
         .min(surge_evictions.eviction_surge);
     let replicas = slots.max(kept).min(surge_evictions.desired);
 
-    let mut started: Vec<&EvictionCandidate> = surge_evictions
+    let mut started: Vec<&ObservedGroup> = surge_evictions
         .groups
         .iter()
         .filter(|group| LeaderState::from_pod(&group.leader) == LeaderState::Admitted)
         .collect();
-    // A drain can give up and leave its cordon. If the spare is available by the time that the mark
-    // expires, it stays, and the group on the cordoned node goes.
-    // Test: `group_on_a_cordoned_node_goes_instead_of_its_available_spare`.
+    // A drain can be abandoned with the node still cordoned. If the eviction request has expired
+    // and the surge group is available, keep the surge group and remove the group on the cordoned
+    // node.
+    // Test: `group_on_a_cordoned_node_is_removed_instead_of_its_available_surge_group`.
     let available_surge_groups =
         count(surge_evictions.available(now)).saturating_sub(surge_evictions.desired);
     let abandoned = surge_evictions
@@ -79,20 +83,22 @@ pub(super) fn for_hash(
     }
 }
 
-/// Returns the indexes to add to a StatefulSet without a rollout.
+/// Returns how many surge groups to add to the leader StatefulSet for evictions, outside a rollout.
 ///
-/// A spare that serves stays until the evicted index is available again, however long its node is
-/// away. Any other spare is removed if it has no nodes, or once that index is late. It may never
-/// start, as with a `ReadWriteOnce` volume, and occupy the nodes that the index lacks.
+/// - A serving surge group stays until the evicted index is available again.
+/// - A scheduled but unready surge group is removed once the evicted index has made no progress for
+///   `waitForReplacementSeconds`. It may never start, and occupy nodes that the index needs.
+/// - An unscheduled surge group stays only while an eviction or a lost index needs it.
 pub(super) fn for_ordinal(
     surge_evictions: &SurgeEvictions,
     limits: RolloutLimits,
     now: Timestamp,
 ) -> u32 {
-    type Matches<'a> = &'a dyn Fn(&EvictionCandidate) -> bool;
+    type Matches<'a> = &'a dyn Fn(&ObservedGroup) -> bool;
     let requested = requested(surge_evictions, limits, now);
-    // A StatefulSet removes its highest indexes, so keeping a spare keeps those below it.
-    // Test: `ordinal_spare_with_nodes_stays_until_the_evicted_index_is_available_or_late`.
+    // A StatefulSet removes its highest indexes first, so keeping one surge group also keeps all
+    // lower indexes.
+    // Test: `scheduled_ordinal_surge_group_stays_until_the_evicted_index_is_available_or_late`.
     let keeping = |is_useful: Matches<'_>, needs_no_surge_group: Matches<'_>| {
         let desired = surge_evictions
             .groups
@@ -120,36 +126,39 @@ pub(super) fn for_ordinal(
         &|group| group.is_available(now),
     );
     let loading = keeping(&|surge_group| surge_group.is_placed, &|group| {
-        group.is_available(now) || group.is_late(now)
+        group.is_available(now) || group.has_start_timed_out(now)
     });
-    // This also applies during the rollout of a DisaggregatedSet, because the spare only takes the
-    // place of the lost group. Test: `index_that_cannot_return_gets_a_spare`.
+    // Add a surge group for each index that a stuck pod or a lost node blocks. Do so even during
+    // the rollout of a DisaggregatedSet, because the surge group only replaces a lost group.
+    // Test: `index_that_cannot_return_gets_a_surge_group`.
     let for_lost = surge_evictions
         .lost_indexes(now)
         .min(limits.max_surge.max(1));
     requested.max(serving).max(loading).max(for_lost)
 }
 
-/// Counts the spares for the groups that have yet to be evicted. An Ordinal spare gets no spare of
-/// its own, because the recreated group replaces it.
+/// Counts the surge groups for groups whose eviction was requested but has not happened yet. An
+/// Ordinal surge group gets no surge group of its own.
 ///
-/// A spare that lacks nodes takes room and quota from other groups, and counts as unavailable in a
-/// user's own budget. So it is requested only while an eviction waits for it, its drain has not
-/// ended, and every desired group has its nodes. If the policy lets no group go without a spare,
-/// the eviction counts as waiting even after its time is up, because only a spare can end the
-/// drain.
-// Tests: `pending_spare_ends_with_its_drain`,
-// `spare_without_nodes_is_requested_only_while_its_eviction_waits_and_no_other_group_needs_room`.
+/// An unscheduled surge group competes for nodes and quota, and counts as unavailable in a user's
+/// PodDisruptionBudget. So it is requested only while all of these hold:
+///
+/// - The eviction is still waiting. If the policy allows no unavailable group, that wait has no
+///   time limit.
+/// - The drain has not ended.
+/// - Every desired group is scheduled.
+// Tests: `pending_surge_group_ends_with_its_drain`,
+// `unscheduled_surge_group_is_requested_only_while_its_eviction_waits_and_others_are_scheduled`.
 fn requested(surge_evictions: &SurgeEvictions, limits: RolloutLimits, now: Timestamp) -> u32 {
-    // During a rollout, the rollout alone decides on extra groups.
-    // Test: `each_mark_gets_a_spare_within_max_surge_and_none_during_a_rollout`.
+    // During a rollout, add no groups for evictions. Only the rollout decides on extra groups.
+    // Test: `each_eviction_request_gets_a_surge_group_within_max_surge_and_none_during_a_rollout`.
     if surge_evictions.is_rolling {
         return 0;
     }
     let settled = surge_evictions
         .groups
         .iter()
-        .filter(|group| group.is_settled);
+        .filter(|group| group.needs_no_capacity);
     let scheduled_surge_groups = count(settled).saturating_sub(surge_evictions.desired);
     let marked = surge_evictions.marked(now).filter(|group| {
         !group.leader.meta.is_terminating() && group.index < Some(surge_evictions.desired)
@@ -160,8 +169,8 @@ fn requested(surge_evictions: &SurgeEvictions, limits: RolloutLimits, now: Times
             || surge_evictions
                 .time_left(group, now)
                 .is_some_and(|it| it.is_positive());
-        // The spares that already have nodes count for the groups whose eviction was requested
-        // first.
+        // Keep the surge groups that are already scheduled, and assign them to the oldest eviction
+        // requests.
         if eviction_surge < scheduled_surge_groups
             || (is_waiting && !group.has_drain_ended && !surge_evictions.lacks_nodes)
         {

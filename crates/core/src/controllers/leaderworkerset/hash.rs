@@ -4,9 +4,9 @@
 //! leader. Start at [`verdict`], which combines five decisions:
 //!
 //! - [`baseline`]: how many groups the Deployment must keep available.
-//! - [`min_ready`]: when it may count a new group as available.
+//! - [`min_ready`]: when the Deployment may count a new group as available.
 //! - [`replacement`]: which new leaders may be scheduled.
-//! - [`restart_counts`]: which restart counts they inherit.
+//! - [`restart_counts`]: which restart counts new leaders inherit.
 //! - [`stopped`]: which revision is scaled while the rollout is paused or past its deadline.
 
 pub(crate) mod baseline;

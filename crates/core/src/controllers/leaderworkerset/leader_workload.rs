@@ -16,7 +16,7 @@ use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::ownership::{Ownership, classify, controller, is_orphan};
 use crate::revision::normalize;
 
-/// The last server-side apply of a leader workload, used to skip no-op applies.
+/// The last server-side apply of the leader StatefulSet or Deployment, used to skip no-op applies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Applied {
     /// The hash of the applied configuration. It is valid only within one process.
@@ -25,11 +25,12 @@ pub struct Applied {
     pub uid: Uid,
     /// The generation in the response, which reveals a later edit of the spec.
     pub generation: i64,
-    /// The hash of the metadata in the response, whose edits do not raise the generation.
+    /// The hash of the metadata in the response. It reveals metadata edits, which do not raise the
+    /// generation.
     pub metadata_hash: u64,
     /// The hash of the pod template in the response, as in [`TemplateHashes::stored`].
     pub template_hash: u64,
-    /// The part of the apply that did not take effect, if any.
+    /// A field that an admission webhook or policy changed in this apply, if any.
     pub mutated_field: Option<MutatedField>,
 }
 
@@ -38,11 +39,12 @@ pub struct Applied {
 pub struct TemplateHashes {
     /// The template that the controller builds from the spec.
     pub desired: u64,
-    /// The template in the leader workload, with defaults and the changes of webhooks.
+    /// The template in the leader StatefulSet or Deployment, with defaults and the changes of
+    /// webhooks.
     pub stored: u64,
 }
 
-/// A field for which admission stored another value than the controller wrote.
+/// A field that an admission webhook or policy changed in a write of the controller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MutatedField {
     /// The JSON pointer to the field in the leader workload.
@@ -60,11 +62,12 @@ pub(crate) struct LeaderWorkload<'a> {
     pub meta: &'a Meta,
     pub template_annotations: &'a CompactMap,
     pub template: Option<&'a Packed>,
-    /// See [`StatefulSet::edited_fields`].
+    /// The fields of the pod template that other clients own, as `FieldsV1` JSON for each client.
     pub edited_fields: &'a [Packed],
     selector: Option<&'a CompactMap>,
     pub metadata_hash: u64,
-    /// The `managedFields` entry of the create has yet to be converted from `Update` to `Apply`.
+    /// Whether the `managedFields` entry from creating the object must still be converted from
+    /// `Update` to `Apply`.
     pub needs_managed_fields_upgrade: bool,
 }
 
@@ -104,7 +107,7 @@ pub(super) fn workload_kind(lws: &Lws) -> Kind {
     }
 }
 
-/// The annotations of a leader template that stand for optional fields of its revision.
+/// The annotations that a leader template has only if an optional feature is configured.
 const OPTIONAL_ANNOTATIONS: [&str; 5] = [
     annotation::COMPUTE_DOMAIN_PREFIX,
     annotation::EXCLUSIVE_TOPOLOGY,
@@ -117,8 +120,8 @@ impl LeaderWorkload<'_> {
     /// Returns whether the stored pod template matches `template`, ignoring server defaults. An
     /// unknown template is assumed to match, which avoids a needless rollout.
     pub fn matches_template(&self, template: &Value) -> bool {
-        // The stored template may have additional fields, but only this controller adds these
-        // annotations.
+        // Extra fields in the stored template are normally ignored. Only this controller adds these
+        // annotations, so an extra one means that the spec has changed.
         let annotations = template.pointer("/metadata/annotations");
         for key in OPTIONAL_ANNOTATIONS {
             let is_desired = annotations.is_some_and(|desired| desired.get(key).is_some());
@@ -131,16 +134,16 @@ impl LeaderWorkload<'_> {
             .is_none_or(|stored| includes(&normalize(&stored.unpack()), &normalize(template)))
     }
 
-    /// Returns `spec.replicas` of the LWS as of the last apply.
+    /// Returns the LWS's `spec.replicas` at the time when this workload was last written.
     pub fn desired_replicas(&self) -> Option<u32> {
         state::applied_replicas(self.meta)
     }
 
     /// Returns the recorded *baseline*: the number of groups before the rollout.
     ///
-    /// The *floor*, the fewest ready groups that a rollout allows, is derived from it instead of
-    /// `replicas`. Groups that are added together with a new template may need the resources of the
-    /// old ones, so the rollout must not wait for them.
+    /// The minimum number of ready groups is derived from the baseline instead of `replicas`.
+    /// Groups that are added together with a new template may need the nodes of old groups, so the
+    /// rollout must not wait for them.
     pub fn baseline(&self) -> Option<u32> {
         state::rollout_baseline(self.meta)
     }
@@ -160,13 +163,14 @@ impl LeaderWorkload<'_> {
             })
     }
 
-    /// Returns whether the stored spec is still the one that `applied` returned.
+    /// Returns whether the workload's spec is unchanged since the server-side apply `applied`.
     pub fn has_spec_of(&self, applied: &Applied) -> bool {
         applied.uid == self.meta.uid && applied.generation == self.meta.generation
     }
 }
 
-/// Records the baseline of a rollout in the desired leader workload.
+/// Annotates the desired StatefulSet or Deployment with the number of groups before the rollout.
+/// `None` removes the annotation.
 pub(super) fn record_baseline(workload: &mut Value, baseline: Option<u32>) {
     let patch = match baseline {
         Some(groups) => MetadataPatch::annotations([state::encode_rollout_baseline(groups)]),
@@ -175,7 +179,7 @@ pub(super) fn record_baseline(workload: &mut Value, baseline: Option<u32>) {
     json_patch::merge(workload, &patch.body());
 }
 
-/// Records the number of spare groups in the desired leader workload.
+/// Annotates the desired StatefulSet or Deployment with the number of surge groups for evictions.
 pub(super) fn record_eviction_surge(workload: &mut Value, eviction_surge: u32) {
     let patch = match eviction_surge {
         0 => MetadataPatch::annotation(annotation::SURGE_EVICTION_REPLICAS, None),
@@ -201,7 +205,7 @@ pub(super) fn includes(stored: &Value, written: &Value) -> bool {
     }
 }
 
-/// The ownership of the workload that has the LWS's name.
+/// Who owns the StatefulSet or Deployment that has the name of the LWS.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum WorkloadOwnership<'a> {
     Missing,

@@ -49,7 +49,8 @@ impl RolloutLimits {
         let max_surge = resolve("maxSurge", &spec.max_surge(), desired_replicas, Round::Up)?
             .min(desired_replicas);
         // Both limits can resolve to zero after a change through the scale subresource, which
-        // bypasses validation. No group could ever be replaced, so allow one, as a Deployment does.
+        // bypasses validation. No group could then be replaced, so allow one unavailable group, as
+        // a Deployment does.
         let cannot_progress = unavailable == 0 && max_surge == 0 && desired_replicas > 0;
         let max_unavailable = if cannot_progress { 1 } else { unavailable };
         Ok(Self {
@@ -67,7 +68,8 @@ impl RolloutLimits {
     /// Returns the *floor*: how many groups must stay ready in a rollout that started with
     /// `baseline` groups.
     ///
-    /// Groups added since then do not count: they may need the resources of the old ones.
+    /// Groups that were added since then do not count, because they may need the nodes of old
+    /// groups.
     pub fn floor(self, baseline: Option<u32>) -> u32 {
         let groups = baseline.unwrap_or(u32::MAX).min(self.desired_replicas);
         let unavailable = self
@@ -82,7 +84,8 @@ impl RolloutLimits {
         groups.saturating_sub(unavailable)
     }
 
-    /// Raises a rollout's baseline to `ready` groups, but not beyond the desired replicas.
+    /// Raises `baseline`, the recorded group count before a rollout, to the number of `ready`
+    /// groups. It is not raised beyond the desired replicas.
     pub(crate) fn raise_baseline(self, baseline: u32, ready: u32) -> u32 {
         baseline.max(ready.min(self.desired_replicas))
     }
@@ -94,9 +97,10 @@ impl RolloutLimits {
             .min(API_MAX)
     }
 
-    /// Returns how many groups to run while `unready` desired groups are missing, unready or old.
+    /// Returns how many groups to run, including surge, while `unready` desired groups are missing,
+    /// unready or old.
     ///
-    /// Towards the end of a rollout, surge shrinks to what `maxUnavailable` does not cover.
+    /// Near the end of a rollout, the surge shrinks to `unready - maxUnavailable`.
     pub fn replicas_for(self, unready: u32) -> u32 {
         if unready > self.max_surge {
             return self.max_replicas();

@@ -14,7 +14,7 @@ use crate::status::template_check::Rejection;
 pub struct LwsPlan {
     /// The writes, events and requeue delay.
     pub plan: Plan,
-    /// `None` if the reconcile does not update the status.
+    /// The input of the status update, or `None` if the reconcile does not update the status.
     pub(crate) status_input: Option<LwsStatusInput>,
     /// UIDs of the LWS's PodGroups that are no longer in use.
     pub unneeded: Vec<Uid>,
@@ -37,15 +37,15 @@ impl LwsPlan {
 pub(crate) struct LwsStatusInput {
     /// The `template-revision-hash` label of the current revision.
     pub revision_key: String,
-    /// The groups, compared with that revision.
+    /// The state of the groups, compared with the current revision.
     pub group_input: GroupStatusInput,
-    /// The template that the reconcile has applied.
+    /// Which template the reconcile applies: that of the spec, or an earlier one.
     pub template: TemplateSource,
     /// The write of the leader workload, if there is one.
     pub workload: Option<WorkloadWrite>,
     /// The input of the scheduling condition, if `spec.scheduling` is set.
     pub scheduling: Option<SchedulingStatus>,
-    /// The next `status.unreplacedGroups`.
+    /// The next `status.unreplacedGroups`: the terminating groups that get no replacement.
     pub unreplaced_groups: Vec<String>,
 }
 
@@ -59,7 +59,8 @@ impl LwsStatusInput {
         )
     }
 
-    /// Returns whether the rollout has not begun, because it waits for a move.
+    /// Returns whether the rollout has not begun, because it waits until a group that is being
+    /// evicted has been replaced.
     pub fn awaits_surge_eviction(&self) -> bool {
         matches!(self.template, TemplateSource::PreviousDuringEviction { .. })
     }

@@ -30,8 +30,8 @@ use crate::resources::service::shared_selector;
 #[derive(Default)]
 pub(super) struct Corrections {
     pub steps: Vec<Step>,
-    /// The steps give objects a new owner, so the LWS must be checked: it may just have been
-    /// deleted.
+    /// Whether the cached LWS must be checked for staleness first. It may just have been deleted,
+    /// and must then not become the owner of any object.
     pub needs_current_spec: bool,
 }
 
@@ -40,11 +40,13 @@ impl Corrections {
         let (snapshot, lws) = (context.snapshot, context.lws);
         let has_claims = !lws.spec.leader_worker_template.claim_templates().is_empty();
         let workload_adopts = match context.workload {
-            // Objects with the same labels may belong to the owner of that workload.
+            // If another owner has the StatefulSet or Deployment of this name, change nothing.
+            // Objects with our labels may belong to that owner.
             // Test: `orphan_is_kept_while_the_leader_workload_is_foreign`.
             WorkloadOwnership::Foreign => return Self::default(),
-            // A leader workload that is created for an already deleted LWS is garbage collected.
-            // It would take the leaders that it adopted with it, and leave new claims behind.
+            // Check that the LWS still exists before creating its StatefulSet or Deployment.
+            // Otherwise the garbage collector would delete that workload with the leaders it
+            // adopted, and leave its new claims behind.
             // Tests: `workload_that_would_adopt_leaders_is_created_only_for_a_current_lws`,
             // `workload_that_would_create_claims_is_created_only_for_a_current_lws`.
             WorkloadOwnership::Missing => has_claims || !snapshot.leaders.is_empty(),
@@ -70,12 +72,14 @@ impl Corrections {
     }
 }
 
-/// Deletes the leader workload of a DisaggregatedSet's deleted child while a finalizer of another
-/// program keeps the child, whose last groups would otherwise run on beside their replacements.
+/// If a DisaggregatedSet has deleted this LWS but another program's finalizer holds it, deletes the
+/// leader StatefulSet or Deployment. Otherwise the old groups would keep running beside their
+/// replacements.
 ///
-/// This is the deletion that the garbage collector would make, so leaders still stop first.
-// Tests:
-// `deleted_child_stops_its_groups_while_only_another_program_keeps_it`, `deleted_child_keeps_a_workload_that_is_orphaned_or_terminating_or_owns_a_claim`, `deleted_set_without_a_parent_keeps_its_groups`.
+/// The garbage collector would make the same deletion, so leaders still stop before their workers.
+// Tests: `deleted_child_stops_its_groups_while_only_another_program_keeps_it`,
+// `deleted_child_keeps_a_workload_that_is_orphaned_or_terminating_or_owns_a_claim`,
+// `deleted_set_without_a_parent_keeps_its_groups`.
 pub(super) fn stop_child_held_by_finalizer(snapshot: &LwsSnapshot) -> Option<Step> {
     let lws = &*snapshot.lws;
     let is_child = lws
@@ -96,14 +100,19 @@ pub(super) fn stop_child_held_by_finalizer(snapshot: &LwsSnapshot) -> Option<Ste
     {
         return None;
     }
-    // The cached workload may still show an owner that has orphaned it.
+    // Require an unchanged resource version, because the workload may have been orphaned since it
+    // was cached.
     let intent = Intent::delete_unchanged(workload_kind(lws), workload);
     Some(Step::new(Reason::OwnerHeldByFinalizer, intent))
 }
 
-/// Removes what the upstream controller (kubernetes-sigs/lws) copied from the LWS: the claim
-/// retention policy, and the labels and annotations by which deployment tools such as Argo CD track
-/// their objects. The pod template is unchanged, so no pod restarts.
+/// Patches a worker StatefulSet to remove what the upstream controller (kubernetes-sigs/lws) copied
+/// from the LWS:
+///
+/// - The claim retention policy.
+/// - The tracking labels and annotations of deployment tools such as Argo CD.
+///
+/// The pod template is unchanged, so no pod restarts.
 // Test: `deployment_tool_metadata_is_not_inherited_and_is_removed_from_existing_workers`.
 fn repair_worker_sts(lws: &Lws, sts: &StatefulSet) -> Option<Step> {
     let removals = |lws_metadata: &CompactMap| -> Map<String, Value> {
@@ -129,7 +138,8 @@ fn repair_worker_sts(lws: &Lws, sts: &StatefulSet) -> Option<Step> {
         "spec": {"persistentVolumeClaimRetentionPolicy": retain_always()},
     });
     let intent = Intent::patch_unchanged(Kind::StatefulSet, &sts.meta, body);
-    // Until this patch succeeds, replacing the group would delete its claims.
+    // If this patch fails, skip the rollout, because replacing the group would still delete its
+    // PersistentVolumeClaims.
     // Test: `rollout_waits_for_the_repair_of_a_live_worker_stateful_set_that_deletes_claims`.
     let on_error = if sts.deletes_claims {
         OnError::SkipToStatus
@@ -141,9 +151,9 @@ fn repair_worker_sts(lws: &Lws, sts: &StatefulSet) -> Option<Step> {
 
 /// Returns the writes that adopt or delete the orphans of an LWS.
 ///
-/// An orphan belongs to the LWS only if its name, labels and selector are those that the controller
-/// would give it. A restore creates objects in any order, so nothing waits for a missing leader:
-/// the rest of its group is deleted, and is recreated if the leader appears.
+/// An orphan belongs to the LWS only if it has the name, labels and selector that the controller
+/// would give it. If a group's leader is missing, the rest of the group is deleted, and is
+/// recreated if a restore brings the leader back.
 ///
 /// The leader workload and the gang scheduling Workload are adopted by the code that creates them.
 /// Pods are adopted by their StatefulSet or ReplicaSet.
@@ -240,8 +250,9 @@ fn delete_unadoptable_worker(
 
 /// Returns whether existing workers can run with `leader`.
 ///
-/// A leader with a scheduling gate has not started, so they belong to its predecessor. The leader
-/// address that they were given is wrong after a restore into another namespace.
+/// They cannot if the leader still has its scheduling gate, because they then belong to its
+/// predecessor. Their leader address must match too, which it does not after a restore into another
+/// namespace.
 // Test: `orphaned_workers_join_only_a_started_leader_that_they_were_created_for`.
 fn can_join(leader: &Pod, workers: &Meta, annotations: &CompactMap) -> bool {
     let address = format!(
@@ -264,7 +275,7 @@ type Leaders<'a> = BTreeMap<&'a str, &'a Pod>;
 
 fn leaders(snapshot: &LwsSnapshot) -> Leaders<'_> {
     let mut leaders = Leaders::new();
-    // With `groupIdentity: Hash`, a leader can be restored before its ReplicaSet.
+    // Include ownerless leaders, because a backup tool can restore a leader before its ReplicaSet.
     // Test: `orphan_is_adopted_by_a_hash_leader_that_was_restored_before_its_replica_set`.
     let restored = snapshot
         .orphans

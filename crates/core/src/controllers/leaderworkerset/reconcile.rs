@@ -33,8 +33,8 @@ use crate::status::progress::time_left;
 /// Returns the writes that move a LeaderWorkerSet one step towards its spec.
 pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
     let lws = &*snapshot.lws;
-    // Whether the pods are deleted or orphaned is up to the garbage collector, unless a finalizer
-    // stalls it. Once the leaders are deleted, the group controller applies `podTerminationPolicy`.
+    // Leave the pods of a deleted LWS to the garbage collector, unless another program's finalizer
+    // blocks it. Once the leaders are deleted, the group controller applies `podTerminationPolicy`.
     if lws.meta.is_terminating() {
         let steps = ownership::stop_child_held_by_finalizer(snapshot)
             .into_iter()
@@ -54,7 +54,7 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
         Err(blocked) => return LwsPlan::without_status(wait(snapshot, blocked, now)),
     };
 
-    // Select the template, and decide what it requires.
+    // Select the template to run (normally that of the spec), and decide which writes it requires.
     let rejection = template_check::known_rejection(&context);
     let template = selection::select(&context, rejection.as_ref(), now);
     let reverted = template.reverted_context();
@@ -65,7 +65,7 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
         None => LwsVerdict::decide(&context, &rollout, now),
     };
 
-    // The status refers to the spec, whichever template is reconciled.
+    // The status always compares the groups with the spec, even if an earlier template is applied.
     let (group_input, unreplaced_groups) = match &rollout {
         LeaderRollout::Ordinal(rollout) => (
             GroupStatusInput::Ordinal(rollout.status_input(&context)),
@@ -103,7 +103,8 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
     };
     let restored = events::template_restored(&context, effective, template.source);
     emit(effective, verdict, restored, &mut plan, now);
-    // The dry runs of a rejected template come last, because a failed one skips all later steps.
+    // Retry the dry run of a rejected template last, because a failed dry run skips all later
+    // steps.
     if let TemplateSource::PreviousBecauseRejected {
         is_permanent: false,
     } = template.source
@@ -131,8 +132,8 @@ fn emit(
         children::report_deferred_template(context, plan);
     }
 
-    // Gates are removed as early as possible, so that a failed group is replaced even if a later
-    // write keeps failing.
+    // Remove scheduling gates first, so that a failed group is replaced even if a later write keeps
+    // failing.
     let spec_check = spec_check(context, &verdict);
     if verdict.counts.precedes_starts {
         plan.steps.extend(spec_check);
@@ -142,7 +143,8 @@ fn emit(
         plan.steps.extend(spec_check);
     }
 
-    // Ownership precedes the rollout, so that replacing a group deletes no claim by accident.
+    // Correct owner references before the rollout, so that replacing a group does not delete its
+    // PersistentVolumeClaims.
     plan.steps.extend(verdict.corrections.steps);
 
     if verdict.needs_dry_run {
@@ -172,14 +174,14 @@ fn emit(
     }
     children::write_pdbs(context, plan, verdict.pdbs);
     if let Some(retry) = &verdict.retry {
-        retry.mark_dependents(plan);
+        retry.annotate_dependents(plan);
     }
-    // The workarounds come last, because a failed guard skips all later steps.
+    // The workarounds come last, because a failure in one of them skips all later steps.
     plan.steps.extend(workarounds);
 }
 
-/// Returns the one step of a reconcile that fails if the cached LWS is stale, and then skips the
-/// remaining writes. A patch of the restart counts has that effect too.
+/// Returns a write that fails if the cached LWS is stale, which skips the remaining writes. A patch
+/// of the restart counts serves as that check if one is due. Returns `None` if no check is needed.
 fn spec_check(context: &LwsContext<'_>, verdict: &LwsVerdict<'_>) -> Option<Step> {
     let lws = &context.lws.meta;
     let patch = match &verdict.counts.change {
@@ -223,7 +225,8 @@ fn wait(snapshot: &LwsSnapshot, blocked: Blocked, now: Timestamp) -> Plan {
             plan.requeue(LEFTOVER_REQUEUE_DELAY);
             WaitReason::WorkloadTerminating
         }
-        // Guessing the limits could take down more groups than the user allows.
+        // Report an invalid `maxUnavailable` or `maxSurge` and write nothing. Guessing a value
+        // could take down more groups than the user allows.
         Blocked::InvalidLimit(error) => {
             plan.errors.push(PlanError::new(error.to_string()));
             WaitReason::InvalidSpec
@@ -233,7 +236,7 @@ fn wait(snapshot: &LwsSnapshot, blocked: Blocked, now: Timestamp) -> Plan {
     plan
 }
 
-/// Reports why a reconcile that is blocked removes no gate.
+/// Emits events that say why the gated leaders must wait while the reconcile is blocked.
 fn report_gated_leaders(
     snapshot: &LwsSnapshot,
     reason: &WaitReason,
@@ -243,9 +246,11 @@ fn report_gated_leaders(
     start::writes::emit(snapshot, &start::all_wait(snapshot, reason), plan, now);
 }
 
-/// Returns the delay until a group becomes available, or a deadline passes.
+/// Returns the delay until the next time-based change, such as a group becoming available or a
+/// deadline passing.
 ///
-/// The stored deadline is enough, because writing a new one triggers another reconcile.
+/// Only the stored progress deadline is considered, because writing a new one triggers another
+/// reconcile.
 fn next_timer(snapshot: &LwsSnapshot, now: Timestamp) -> Option<Duration> {
     let (spec, status) = (&snapshot.lws.spec, &snapshot.lws.status);
     let delays = [

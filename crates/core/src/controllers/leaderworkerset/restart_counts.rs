@@ -1,4 +1,5 @@
-//! Decides how the restart counts of a LeaderWorkerSet (LWS) follow its groups.
+//! Updates the per-group restart counts of a LeaderWorkerSet (LWS) as groups are removed or
+//! replaced.
 
 use std::sync::Arc;
 
@@ -11,8 +12,8 @@ use crate::model::state::RestartCounts;
 #[derive(Default)]
 pub(super) struct CountsVerdict {
     pub change: CountsChange,
-    /// The counts must be checked before a Hash leader starts. The cached LWS may lack a count that
-    /// the group controller has just stored, and the group would then start with a count of 0.
+    /// Whether the cached LWS must be checked for staleness before a leader is ungated. The cache
+    /// may lack a restart count that was just stored, and the new group would then start at 0.
     pub precedes_starts: bool,
     pub warnings: Vec<String>,
 }
@@ -21,14 +22,16 @@ pub(super) struct CountsVerdict {
 pub(super) enum CountsChange {
     #[default]
     None,
-    /// The counts of removed groups are dropped, so that a later scale-up starts at 0.
+    /// Drop the restart counts of removed groups, so that the groups of a later scale-up start at
+    /// 0.
     Prune(RestartCounts),
-    /// A new Hash group takes over the count of a deleted one.
+    /// Transfer the restart count of a deleted Hash group to its replacement.
     Inherit(RestartCounts),
 }
 
 impl CountsVerdict {
-    /// Prunes the counts for a leader StatefulSet with these `replicas`.
+    /// Drops the restart counts of indexes beyond both the StatefulSet's `replicas` and
+    /// `spec.replicas`.
     pub fn for_ordinal(context: &LwsContext<'_>, replicas: u32) -> Self {
         let mut counts = match RestartCounts::read(&context.lws.meta) {
             Ok(counts) => counts,
@@ -47,7 +50,8 @@ impl CountsVerdict {
         }
     }
 
-    /// Prunes the counts, and transfers those of deleted groups to the `starting` leaders.
+    /// Drops unneeded restart counts, and transfers those of deleted groups to the `starting`
+    /// leaders.
     pub fn for_hash(context: &LwsContext<'_>, starting: &[&Arc<Pod>]) -> Self {
         let (lws, leaders) = (context.lws, &context.snapshot.leaders);
         let mut counts = match RestartCounts::read(&lws.meta) {
@@ -79,7 +83,7 @@ impl CountsVerdict {
         }
     }
 
-    /// An invalid annotation is only logged, so that it blocks no rollout.
+    /// Only logs an invalid restart count annotation, so that it does not block a rollout.
     fn invalid(error: String) -> Self {
         Self {
             warnings: vec![error],

@@ -8,10 +8,10 @@ use super::ordinal::rollout::RolloutStep;
 use crate::controllers::stored_revisions::{by_key, eligible, restore};
 use crate::gang_scheduling::{LwsGangPlan, LwsInput, Ordinals, SchedulingError, SchedulingReason};
 
-/// Returns what must precede the leader workload, or `None` without `spec.scheduling`.
+/// Plans the gang scheduling objects that must exist before the leaders are created. Returns `None`
+/// without `spec.scheduling`.
 ///
-/// `rollout` is the desired state of the leader StatefulSet, or `None` with
-/// `groupIdentity: Hash`.
+/// `rollout` is the desired state of the leader StatefulSet, or `None` with `groupIdentity: Hash`.
 pub(super) fn assess_gangs(
     context: &LwsContext<'_>,
     rollout: Option<RolloutStep>,
@@ -54,8 +54,8 @@ pub(super) fn assess_gangs(
 /// Returns the key of the revision from which a leader below the partition is created, or `None`
 /// after a complete rollout.
 ///
-/// That is the `currentRevision` of the StatefulSet, whose key only a leader can tell. Without such
-/// a leader, the newest other revision is assumed.
+/// The key is read from a leader that has the StatefulSet's `currentRevision`. Without such a
+/// leader, the newest other revision is assumed.
 fn previous_revision<'a>(context: &LwsContext<'a>) -> Option<&'a str> {
     let (snapshot, current) = (context.snapshot, context.revision.key.as_str());
     // After a complete rollout the other revisions are kept only for rollbacks, and no new leader

@@ -1,13 +1,12 @@
 //! Decides when a new group may start.
 //!
 //! Every leader is created with a scheduling gate, and gets neither a node nor workers until the
-//! LeaderWorkerSet (LWS) controller removes that gate. [`WaitReason`] lists all reasons for which
-//! the gate stays in a set that is not being deleted. [`decide`] applies them, and [`all_wait`]
-//! applies those that block the whole reconcile.
+//! LeaderWorkerSet (LWS) controller removes that gate. [`WaitReason`] lists the reasons to keep the
+//! gate. [`decide`] applies them, and [`all_wait`] applies those that block the whole reconcile.
 //!
 //! The group controller cannot decide this, because groups are reconciled concurrently and could
-//! each take the same room. Reconciles of one LWS are serialized, and each waits until the cache
-//! has observed the writes of the previous one.
+//! each take the same capacity. Reconciles of one LWS are serialized, and each waits until the
+//! cache has observed the previous writes.
 
 pub(super) mod order;
 #[cfg(test)]
@@ -29,51 +28,53 @@ use crate::model::state::reclaims;
 use crate::model::{Pod, state};
 use crate::plan::RecordedFailure;
 
-/// The number of gates that one reconcile removes from the leaders of one revision.
+/// The maximum number of scheduling gates that one reconcile removes from the leaders of one
+/// revision.
 ///
-/// Each gate takes a request, while the groups that have already started keep the API server busy.
-/// Without a limit, the status and any edit of the spec would wait for all those requests.
+/// Each removal is an API request. Without a limit, status updates and spec edits would wait for
+/// all those requests.
 ///
-/// Each revision has its own limit, because an admission policy can keep denying the updates of one
+/// The limit is per revision, because an admission policy can keep denying updates to one
 /// revision's leaders. With a shared limit, those leaders would fill every batch, and no group of a
 /// corrected template could start.
 // Tests: `large_set_starts_in_batches_so_that_its_status_stays_current`,
 // `corrected_template_starts_behind_a_full_batch_of_old_leaders`.
 const STARTS_PER_REVISION: usize = 10;
 
-/// The decision about one gated leader.
+/// Whether to remove a leader's scheduling gate now.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Start {
-    /// The gate is removed.
     Now,
-    /// The gate stays.
     Wait(WaitReason),
 }
 
-/// A reason for which a leader keeps its gate.
+/// Why a leader keeps its scheduling gate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum WaitReason {
     /// The spec cannot be decoded or has an invalid rollout limit, which blocks the reconcile.
     // Test: `leader_waits_while_the_spec_is_invalid`.
     InvalidSpec,
-    /// The leader workload is terminating or awaits garbage collection, which blocks the reconcile.
+    /// The leader StatefulSet or Deployment is being deleted, which blocks the reconcile.
     // Test: `leader_waits_while_the_leader_workload_is_deleted`.
     WorkloadTerminating,
-    /// The set has no place for the group, so Kubernetes is about to delete the leader. With Hash
-    /// identity, an [exhausted](Pod::is_exhausted) group can also keep the place.
+    /// The set needs no further group, so Kubernetes is about to delete the leader. With Hash
+    /// identity, a group that [exceeded its restart limit](Pod::is_exhausted) may also occupy the
+    /// replica slot.
     // Test: `foreign_and_surplus_leaders_keep_their_gates`.
     Surplus,
     /// The previous leader has failed, and `restartBackoff` delays the next attempt.
     // Test: `leader_waits_for_the_backoff_of_a_rejected_one`.
     RestartBackoff,
-    /// The previous group has yielded, and its replacement would take the same nodes back.
-    // Test: `replacement_of_a_yielded_group_waits_until_the_entry_or_the_policy_ends`.
+    /// lws deleted the previous group to reclaim its capacity, and this replacement would take the
+    /// same nodes back.
+    // Test: `replacement_of_a_reclaimed_group_waits_until_the_entry_or_the_policy_ends`.
     Reclaimed,
-    /// The replaced group still has its nodes, so the new group would need additional ones. With
-    /// Hash identity, this applies under `groupReplacementPolicy: PostTermination`.
+    /// The replaced group still occupies its nodes, so the new group would need additional nodes.
+    /// With Hash identity, this applies under `groupReplacementPolicy: PostTermination`.
     // Test: `leader_waits_for_the_workers_of_its_index_unless_nothing_deletes_them`.
     OldGroupTerminating { groups: usize },
-    /// A stopped Hash rollout is being scaled, and the leader's ReplicaSet may be about to shrink.
+    /// A paused or stalled rollout is being scaled, and the leader's ReplicaSet may be about to
+    /// shrink.
     // Test: `new_leader_stays_gated_while_a_stopped_rollout_is_scaled_up`.
     ReplicaSetScaling,
     /// The leader or its workers have yet to be adopted, for example after a restore.
@@ -89,31 +90,34 @@ pub(crate) enum WaitReason {
     /// The ComputeDomain that the pods claim is missing or unusable.
     // Test: `domains_live_from_before_their_pods_start_until_they_are_gone`.
     ComputeDomain(AwaitedDomain),
-    /// Other groups of the rollout go first, so that they do not divide the room that it frees.
-    // Test: `new_groups_take_the_freed_room_and_then_start_one_at_a_time`.
+    /// Other new groups of the rollout must be scheduled first. Otherwise several groups could each
+    /// get only part of the freed capacity.
+    // Test: `new_groups_take_the_freed_capacity_and_then_start_one_at_a_time`.
     Order(OrderLimit),
-    /// The leader could start, but this reconcile already removes [`STARTS_PER_REVISION`] gates.
+    /// The leader could start, but this reconcile has reached its limit of [`STARTS_PER_REVISION`]
+    /// gate removals.
     BatchLimit,
 }
 
-/// The gated leaders of a set with the decision about each, in the order in which they may start.
+/// The leaders that have a scheduling gate, each with the decision whether to remove it, in order
+/// of priority.
 pub(crate) type Starts<'a> = Vec<(&'a Arc<Pod>, Start)>;
 
-/// Decides which gated leaders start now.
+/// Decides which leaders lose their scheduling gate now.
 ///
-/// `start_decisions` says whether the place of each leader in the set is free. That is the only
-/// part that depends on `groupIdentity`: see [`ordinal_start_decisions`] and
-/// `hash::replacement::start_decisions`.
+/// `start_decisions` holds the preliminary decisions that depend on `groupIdentity`, from
+/// [`ordinal_start_decisions`] or `hash::replacement::start_decisions`. This function adds the
+/// checks that both identities share.
 pub(super) fn decide<'a>(snapshot: &LwsSnapshot, start_decisions: Starts<'a>) -> Starts<'a> {
     let gates = &snapshot.gates;
     let mut order = gates.order.clone();
     let mut batches: BTreeMap<&str, usize> = BTreeMap::new();
     let mut starts = Starts::new();
-    for (leader, place) in start_decisions {
+    for (leader, decision) in start_decisions {
         let uid = &leader.meta.uid;
         let revision = leader.meta.label(label::REVISION);
         let batch_size = batches.entry(revision).or_default();
-        let start = if let Start::Wait(reason) = place {
+        let start = if let Start::Wait(reason) = decision {
             Start::Wait(reason)
         } else if !snapshot.owns_leader(leader) || gates.with_orphaned_workers.contains(uid) {
             Start::Wait(WaitReason::NotOwned)
@@ -157,7 +161,8 @@ pub(crate) fn starting<'a>(starts: &Starts<'a>) -> Vec<&'a Arc<Pod>> {
         .collect()
 }
 
-/// Returns whether the index of each gated Ordinal leader is free.
+/// Decides for each gated leader of a StatefulSet whether its index is free to start, in order of
+/// priority.
 pub(super) fn ordinal_start_decisions(snapshot: &LwsSnapshot, now: Timestamp) -> Starts<'_> {
     let (lws, gates) = (&snapshot.lws, &snapshot.gates);
     let workload_replicas = snapshot.leader_sts.as_ref().map_or(0, |sts| sts.replicas);
@@ -168,7 +173,7 @@ pub(super) fn ordinal_start_decisions(snapshot: &LwsSnapshot, now: Timestamp) ->
             continue;
         }
         let uid = &leader.meta.uid;
-        let place = if leader.meta.group_index() >= replicas {
+        let decision = if leader.meta.group_index() >= replicas {
             Start::Wait(WaitReason::Surplus)
         } else if gates.after_failure.contains(uid) || RecordedFailure::read(leader).is_some() {
             Start::Wait(WaitReason::RestartBackoff)
@@ -179,11 +184,11 @@ pub(super) fn ordinal_start_decisions(snapshot: &LwsSnapshot, now: Timestamp) ->
         } else {
             Start::Now
         };
-        start_decisions.push((leader, place));
+        start_decisions.push((leader, decision));
     }
-    // Existing indexes start from the highest down, because a rollout updates the highest first,
-    // and it may already have served. Added indexes follow from the lowest up, because a scale-down
-    // removes the highest. Test: `index_that_was_updated_first_recovers_first`.
+    // Start existing indexes from the highest down, because a rollout updates the highest first.
+    // Then start added indexes from the lowest up, because a scale-down removes the highest first.
+    // Test: `index_that_was_updated_first_recovers_first`.
     let reused = gates.order.as_ref().map_or(0, |order| order.reused_indexes);
     start_decisions.sort_by_key(|(leader, _)| match leader.meta.group_index() {
         Some(index) if index < reused => Some(reused - 1 - index),
@@ -206,7 +211,7 @@ impl fmt::Display for WaitReason {
             Self::RestartBackoff => {
                 f.write_str("for restartBackoff, because the previous leader has failed")
             }
-            Self::Reclaimed => f.write_str("until other groups have used the yielded room"),
+            Self::Reclaimed => f.write_str("until other groups use the reclaimed capacity"),
             // The wording is that of the upstream Go controller.
             Self::OldGroupTerminating { groups } => write!(
                 f,
@@ -218,13 +223,13 @@ impl fmt::Display for WaitReason {
             Self::PodGroupMissing => f.write_str("for its PodGroup"),
             Self::ComputeDomain(domain) => write!(f, "because {domain}"),
             Self::Order(OrderLimit::EarlierGroup) => f.write_str(
-                "until an earlier new group has its nodes, because a rollout starts at most one \
-                 group at a time beyond the room that it has freed",
+                "until an earlier new group is scheduled, because a rollout starts at most one \
+                 group at a time beyond the capacity that it has freed",
             ),
             Self::Order(OrderLimit::Role(role)) => write!(
                 f,
-                "until more new groups of role {role} have their nodes, so that it does not take \
-                 their room"
+                "until more new groups of role {role} are scheduled, so that it does not take \
+                 their capacity"
             ),
             Self::BatchLimit => f.write_str("for the next batch of starts"),
         }

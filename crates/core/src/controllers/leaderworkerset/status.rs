@@ -50,7 +50,8 @@ pub struct StatusPlan {
     pub steps: Vec<Step>,
     /// The last apply of the leader workload, if its result is known.
     pub applied: Option<Applied>,
-    /// The next [`LwsSnapshot::settled_templates`], or `None` if they stay as they are.
+    /// The next [`LwsSnapshot::settled_templates`] (the template hashes after a successful write),
+    /// or `None` if they are unchanged.
     pub settled_templates: Option<TemplateHashes>,
     /// The failed write that the status reports, if any.
     pub reported_write: Option<ReportedWrite>,
@@ -110,7 +111,8 @@ pub fn plan_status(
         summary.stalled = summary.missed_deadline(lws, now);
     }
 
-    // Helm and Flux read `Stalled` only if `observedGeneration` is current.
+    // Advance `observedGeneration` for a rejected template too, because Helm and Flux read
+    // `Stalled` only if it is current.
     let is_observed = results.succeeded || is_rejected;
     let update = desired_status(snapshot, status_input, &results, &summary, is_observed, now);
     let writes_status = update.status != lws.status;
@@ -126,15 +128,15 @@ pub fn plan_status(
     }
     if is_update_done && can_delete_old_revisions(snapshot, status_input, response) {
         let obsolete = obsolete_revisions(snapshot, status_input);
-        // A stale spec could lack a rollback to one of these revisions. The status patch fails in
-        // that case too, and would make a later check conflict.
+        // Check that the cached LWS is current before deleting revisions, because the user may just
+        // have rolled back to one. A status patch already makes that check.
         if !obsolete.is_empty() && !writes_status {
             steps.push(check_owner(Kind::LeaderWorkerSet, &lws.meta));
         }
         steps.extend(obsolete.into_iter().map(history::delete));
     }
-    // A status write changes the resource version, so this patch would conflict. The reconcile that
-    // the status write triggers prunes the counts instead.
+    // Prune the restart counts only without a status write, whose new resource version would make
+    // this patch conflict. That write triggers another reconcile anyway.
     if is_update_done && !writes_status {
         steps.extend(prune_restart_counts(snapshot, status_input));
     }
@@ -166,8 +168,8 @@ fn summarize(
     }
 }
 
-/// Returns the next `status.rolloutProgress`, or `None` without `progressDeadlineSeconds` and while
-/// an incomplete rollout is paused. The deadline therefore starts anew when it is resumed.
+/// Returns the next `status.rolloutProgress`. Returns `None` without `progressDeadlineSeconds`, and
+/// while an incomplete rollout is paused, so that resuming restarts the deadline.
 fn track_progress(
     snapshot: &LwsSnapshot,
     status_input: &LwsStatusInput,
@@ -176,7 +178,8 @@ fn track_progress(
 ) -> Option<RolloutProgress> {
     let (lws, key) = (&snapshot.lws, &status_input.revision_key);
     let deadline = lws.spec.progress_deadline_seconds?;
-    // The deadline starts with the rollout. The previous one stays complete, in case of an undo.
+    // Do not start the deadline while the rollout waits for an eviction. Keep the record of a
+    // completed previous rollout, in case the user undoes the change.
     if status_input.awaits_surge_eviction() {
         let previous = lws.status.rollout_progress.clone();
         return previous.filter(|it| it.last_progress_time.is_none());
@@ -257,8 +260,8 @@ fn desired_status(
     update
 }
 
-/// Returns the status patch with its events. `version` is the resource version of the LWS if this
-/// reconcile patched it, because the cached one would then conflict.
+/// Builds the status patch with its events. If this reconcile has already patched the LWS,
+/// `version` is the resulting resource version, which replaces the cached one as the precondition.
 fn write_status(snapshot: &LwsSnapshot, version: Option<&str>, update: StatusUpdate) -> Step {
     let lws = &*snapshot.lws;
     let precondition = match version {
@@ -276,11 +279,12 @@ fn write_status(snapshot: &LwsSnapshot, version: Option<&str>, update: StatusUpd
         .events_on_success(health::pod_failure_event(snapshot))
 }
 
-/// Returns whether Kubernetes can no longer create a leader from an old template.
+/// Returns whether old revisions can be deleted, because Kubernetes can no longer create a leader
+/// from an old template.
 ///
-/// Below the partition, which the next edit may raise, a StatefulSet creates pods from its
-/// `currentRevision`. That field lags behind the last leader update. A leader created from it would
-/// get no workers if its LWS revision were already deleted.
+/// A StatefulSet creates pods below its partition from `status.currentRevision`, which lags behind
+/// the last leader update. Such a leader would get no workers if its LWS revision were already
+/// deleted.
 fn can_delete_old_revisions(
     snapshot: &LwsSnapshot,
     status_input: &LwsStatusInput,
@@ -345,11 +349,11 @@ fn replicas(leader_sts: &Value) -> i32 {
         .unwrap_or(0)
 }
 
-/// Returns the record of the last server-side apply, with which the next reconcile can skip an
-/// identical one, and the templates that this reconcile has settled.
+/// Returns the record of the last server-side apply, which lets the next reconcile skip an
+/// identical apply. Also returns the template hashes if this reconcile wrote the workload.
 ///
 /// A write without a response may still have succeeded. The record is then dropped, so that the
-/// next reconcile does not skip its apply.
+/// next reconcile applies again.
 fn last_applied(
     snapshot: &LwsSnapshot,
     status_input: &LwsStatusInput,
@@ -370,7 +374,8 @@ fn last_applied(
     recorded.unzip()
 }
 
-/// Returns the last write of the leader workload as a failure, if it did not take effect.
+/// If an admission webhook altered the last write of the leader StatefulSet or Deployment, returns
+/// that as a failed write.
 fn mutated_write_failure(lws: &Lws, applied: Option<&Applied>) -> Option<FailedWrite> {
     let mutated_field = applied?.mutated_field.as_ref()?;
     let kind = workload_kind(lws);

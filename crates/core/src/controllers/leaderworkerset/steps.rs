@@ -2,15 +2,18 @@
 
 use std::time::Duration;
 
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::names::annotation;
 
 use crate::model::state::RestartCounts;
-use crate::model::{Kind, Meta, Pod, Target, state};
-use crate::plan::events::Event;
+use crate::model::{Kind, Lws, Meta, Pod, Target, state};
+use crate::plan::events::{Action, Event};
 use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::{
     FailedWrite, Intent, OnError, Plan, PlanError, Precondition, Reason, Step, WriteId,
 };
+use crate::status::conditions::{ConditionDetail, announce};
 
 /// Requeue delay while an object with a needed name is terminating or awaits garbage collection.
 pub(super) const LEFTOVER_REQUEUE_DELAY: Duration = Duration::from_secs(5);
@@ -32,14 +35,34 @@ pub(super) fn report_blocked(plan: &mut Plan, id: WriteId, event: Event, error: 
     });
 }
 
+/// Sets the condition of type `kind` to true, or removes it if `detail` is `None`. If the condition
+/// is new or has changed, returns a warning event with `kind` as its reason.
+pub(super) fn report_problem(
+    lws: &Lws,
+    kind: &'static str,
+    action: Action,
+    detail: Option<ConditionDetail>,
+    conditions: &mut Vec<Condition>,
+    now: Timestamp,
+) -> Option<Event> {
+    let Some(detail) = detail else {
+        conditions.retain(|condition| condition.type_ != kind);
+        return None;
+    };
+    if !announce(conditions, kind, true, &detail, lws.meta.generation, now) {
+        return None;
+    }
+    Some(Event::warning(lws, kind, action, detail.message))
+}
+
 /// Patches the restart counts conditionally, because the group controller updates them too.
 pub(super) fn write_restart_counts(lws: &Meta, counts: &RestartCounts, reason: Reason) -> Step {
     let intent = Intent::patch_unchanged(Kind::LeaderWorkerSet, lws, counts.patch());
     Step::new(reason, intent)
 }
 
-/// Makes a ReplicaSet remove `leader` before other ready leaders, but after gated ones. Returns
-/// `None` if the leader already has that cost.
+/// Lowers the `pod-deletion-cost` of `leader`, so that its ReplicaSet deletes it before other ready
+/// leaders, but after gated ones. Returns `None` if the cost is already set.
 pub(super) fn lower_deletion_cost(leader: &Pod) -> Option<Step> {
     let cost = (annotation::POD_DELETION_COST, "-1".to_owned());
     if state::is_stored(&leader.meta, &cost) {

@@ -1,4 +1,5 @@
-//! Decides whether the rollout of a LeaderWorkerSet (LWS) is stopped, whatever its `groupIdentity`.
+//! Decides whether the rollout of a LeaderWorkerSet (LWS) is stopped: paused, or past its progress
+//! deadline.
 
 pub(super) mod cause;
 pub(super) mod old_template;
@@ -34,7 +35,8 @@ impl StopCause {
                 progress.target == progress_target(lws, &context.revision.key)
                     && exceeded(Some(progress), deadline, now).is_some()
             }
-            // A rejected template clears the progress, but leaves the previous rollout in place.
+            // A rejected template clears `status.rolloutProgress`, but the previous rollout is
+            // still in place. If that rollout had stalled, keep it stopped.
             // Test: `rollout_past_its_deadline_stays_stopped_until_a_template_is_accepted`.
             None => {
                 was_stalled && context.reports_rejection() && !context.revision.template_changed
@@ -43,9 +45,9 @@ impl StopCause {
         if !is_past_deadline {
             return None;
         }
-        // The deadline can also pass while the controller cannot write, with no group at fault. A
-        // stop ends when the new groups recover, so it begins only if one is unavailable. If a
-        // scale-down then removes that group, the stop continues.
+        // Stop the rollout only if a new group is unavailable, because the deadline can also pass
+        // during a controller outage. If a scale-down then removes all new groups, the rollout
+        // stays stopped.
         // Test: `stop_needs_an_unavailable_group_to_begin_and_outlasts_it`.
         let is_at_fault = match new.requested {
             0 => was_stalled,
@@ -59,10 +61,11 @@ impl StopCause {
     }
 }
 
-/// Returns the target of `status.rolloutProgress` for the revision `revision_key`.
+/// Returns `status.rolloutProgress.target`, which identifies a rollout by its revision, partition,
+/// `maxUnavailable` and `maxSurge`.
 ///
-/// It includes the rolling update configuration. Editing that is how users unblock a rollout, so it
-/// must restart the deadline and thereby end a stop.
+/// Users edit those limits to unblock a rollout. Including them makes such an edit restart the
+/// deadline and resume the rollout.
 // Test: `other_limits_restart_the_deadline_of_an_incomplete_rollout_only`.
 pub(super) fn progress_target(lws: &Lws, revision_key: &str) -> String {
     let spec = &lws.spec;
@@ -74,8 +77,8 @@ pub(super) fn progress_target(lws: &Lws, revision_key: &str) -> String {
     format!("{revision_key}/{}/{unavailable}/{surge}", spec.partition())
 }
 
-/// Returns `status.rolloutProgress`. A complete rollout of `revision_key` gets the current
-/// [target](progress_target), because it stays complete under another configuration.
+/// Returns `status.rolloutProgress`. If the rollout of `revision_key` is complete, updates its
+/// [target](progress_target), so that editing the rollout limits does not start a new deadline.
 pub(super) fn stored_progress(lws: &Lws, revision_key: &str) -> Option<RolloutProgress> {
     let mut progress = lws.status.rollout_progress.clone()?;
     let has_revision = progress.target.split('/').next() == Some(revision_key);

@@ -1,9 +1,9 @@
 //! Selects the revision that a LeaderWorkerSet runs, and checks its pod templates.
 //!
-//! [`revisions`] finds the revision of the spec, and `template_check` tries a new one with a dry
+//! [`revisions`] finds the revision of the spec, and `template_check` tests a new one with a dry
 //! run. `selection` decides whether a reconcile applies that template or an earlier one.
-//! `stored_template` deals with what other clients and webhooks do to the leaders' template.
-//! [`history`] serves `kubectl lws rollout history` and `undo`, and takes no part in a reconcile.
+//! `stored_template` handles changes by other clients and webhooks. [`history`] is used only by
+//! `kubectl lws rollout history` and `undo`.
 
 pub(super) mod compute_domains;
 mod derived_fields;

@@ -1,4 +1,5 @@
-//! Decides what a LeaderWorkerSet (LWS) needs for one template, before any write is planned.
+//! Decides what a LeaderWorkerSet (LWS) needs in order to run the selected template, before any
+//! write is planned.
 
 use jiff::Timestamp;
 use lws_api::leaderworkerset::GroupIdentity;
@@ -19,13 +20,13 @@ use crate::policies::disruption::budget::PdbWrite;
 
 /// All decisions of one reconcile, in the order in which they are carried out.
 pub(super) struct LwsVerdict<'a> {
-    /// The decision for each gated leader.
+    /// For each leader with a scheduling gate, whether to remove the gate.
     pub starts: Starts<'a>,
     /// The change to the restart counts.
     pub counts: CountsVerdict,
     /// The writes that adopt, repair or delete children.
     pub corrections: Corrections,
-    /// Whether the API server must accept the template before anything is stored for it.
+    /// Whether the template must pass a server-side dry run before it is rolled out.
     pub needs_dry_run: bool,
     /// The plan of the gang scheduling provider, if `spec.scheduling` is set.
     pub gangs: Option<LwsGangPlan>,
@@ -53,7 +54,7 @@ impl<'a> LeaderRollout<'a> {
 }
 
 impl<'a> LwsVerdict<'a> {
-    /// Decides what the template of `context` and the next step of its `rollout` require.
+    /// Makes all decisions for the template in `context` and the next step of its `rollout`.
     pub fn decide(context: &LwsContext<'a>, rollout: &LeaderRollout<'a>, now: Timestamp) -> Self {
         let snapshot = context.snapshot;
         let (starts, counts, next_step) = match rollout {
@@ -98,16 +99,17 @@ impl<'a> LwsVerdict<'a> {
         }
     }
 
-    /// Returns whether a decision would do harm if the cached LWS were stale. After a failover, it
-    /// could undo an edit that the previous manager has applied.
+    /// Returns whether a decision would do harm if the cached LWS were stale. For example, a new
+    /// manager could undo an edit that the previous manager has applied.
     pub fn needs_current_spec(&self, context: &LwsContext<'_>) -> bool {
-        // The cache may lack both a new revision and the edit of the LWS that caused it. The
-        // outdated template would then be stored under the key of the new one.
+        // A revision that seems to be missing may just be uncached, along with the edit that
+        // created it. Recreating it would then store the outdated template under the new key.
         let restores_revision = matches!(
             &context.revision.object,
             RevisionObject::New(new) if new.reason == RevisionReason::Missing
         );
-        // A stale spec could weaken the budget. Test: `added_disruption_budget_is_not_deleted`.
+        // Updating or deleting the PodDisruptionBudget from a stale spec could weaken it.
+        // Test: `added_disruption_budget_is_not_deleted`.
         let changes_pdb = self
             .pdbs
             .iter()

@@ -46,11 +46,20 @@ const CAUSES: &[Causes] = &[
             ),
             (
                 "LeaderWorkloadDiffers",
-                "Replaces the unready groups of an undone rollout, beyond `maxUnavailable`",
+                "Replaces the unready groups of a rolled-back revision, beyond `maxUnavailable`",
             ),
-            ("LeaderWorkloadDiffers", "Adds a spare for an eviction"),
-            ("LeaderWorkloadDiffers", "Adds a spare for a blocked index"),
-            ("LeaderWorkloadDiffers", "Removes a spare"),
+            (
+                "LeaderWorkloadDiffers",
+                "Adds a surge group for an eviction",
+            ),
+            (
+                "LeaderWorkloadDiffers",
+                "Adds a surge group for a group that cannot be recreated",
+            ),
+            (
+                "LeaderWorkloadDiffers",
+                "Removes the surge group of an eviction",
+            ),
             (
                 "LeaderWorkloadDiffers",
                 "Keeps the leaders' claim templates",
@@ -63,8 +72,11 @@ const CAUSES: &[Causes] = &[
                 "Deletes the claims of a scaled-down group",
             ),
             ("ClaimReplaced", "Deletes the claims of an old child"),
-            ("SurgeUnneeded", "Removes a spare"),
-            ("SurgeUnneeded", "Removes a group in place of its spare"),
+            ("SurgeUnneeded", "Removes the surge group of an eviction"),
+            (
+                "SurgeUnneeded",
+                "Removes the original group instead of its surge group",
+            ),
             (
                 "GroupCrashed",
                 "Shortens the grace period of a failed group",
@@ -77,7 +89,7 @@ const CAUSES: &[Causes] = &[
             ("NodeLost", "Recreates a group on a lost node"),
             (
                 "LeaderStuck",
-                "Deletes the workers of a leader that does not go",
+                "Deletes the workers of a leader that is stuck terminating",
             ),
             (
                 "PodUnreachable",
@@ -92,12 +104,12 @@ const CAUSES: &[Causes] = &[
             ),
             (
                 "LeaderExited",
-                "Deletes the workers of a leader that does not go",
+                "Deletes the workers of a leader that is stuck terminating",
             ),
             ("LeaderExited", "Deletes the workers during a backoff"),
             (
                 "OwnerHeldByFinalizer",
-                "Deletes the workers of a leader that does not go",
+                "Deletes the workers of a leader that is stuck terminating",
             ),
             ("OwnerHeldByFinalizer", "Deletes an old child"),
             (
@@ -105,7 +117,10 @@ const CAUSES: &[Causes] = &[
                 "Scales or creates a slice on the old revision",
             ),
             ("ChildDiffers", "Scales the old revision"),
-            ("ChildDiffers", "Scales the old roles beside a failing role"),
+            (
+                "ChildDiffers",
+                "Scales the old roles while a new role is failing",
+            ),
             ("ChildRolled", "Adds new groups and removes old ones"),
             ("RevisionRetired", "Deletes an old child"),
             ("GroupSplit", "Recreates a group with two gangs"),
@@ -113,7 +128,7 @@ const CAUSES: &[Causes] = &[
             ("GroupScaledDown", "Deletes a scaled-down group"),
             (
                 "GroupReclaimed",
-                "Recreates a partial group for another group",
+                "Recreates a partially scheduled group to free its capacity",
             ),
             (
                 "GroupBlocksRollout",
@@ -147,11 +162,14 @@ const CAUSES: &[Causes] = &[
             ("LeaderExited", "Recreates a group whose leader has exited"),
             ("NodeLost", "Recreates a group on a lost node"),
             ("SplitGang", "Recreates a group with two gangs"),
-            ("Reclaim", "Recreates a partial group for another group"),
+            (
+                "Reclaim",
+                "Recreates a partially scheduled group to free its capacity",
+            ),
             ("ReclaimNonServing", "Recreates a group that cannot serve"),
             (
                 "ReclaimNonServing",
-                "Recreates a ready group of an incomplete revision",
+                "Recreates a ready group of a revision with an unusable role",
             ),
             (
                 "BlocksRollout",
@@ -167,9 +185,18 @@ const CAUSES: &[Causes] = &[
         file: "controllers/removal.rs",
         name: "ReclaimPurpose",
         rows: &[
-            ("Competitor", "Recreates a partial group for another group"),
-            ("OtherDomain", "Recreates a partial group in another domain"),
-            ("OtherWorkloads", "Recreates a partial spare"),
+            (
+                "Competitor",
+                "Recreates a partially scheduled group to free its capacity",
+            ),
+            (
+                "OtherDomain",
+                "Recreates a partially scheduled group in another topology domain",
+            ),
+            (
+                "OtherWorkloads",
+                "Recreates a partially scheduled surge group",
+            ),
         ],
         without_row: "",
     },
@@ -192,7 +219,7 @@ const CAUSES: &[Causes] = &[
         file: "disruption/eviction.rs",
         name: "EvictionDecision",
         rows: &[
-            ("MarkLeader", "Adds a spare for an eviction"),
+            ("MarkLeader", "Adds a surge group for an eviction"),
             ("EvictLeader", "Evicts the leader in place of a worker"),
             ("DeleteWorker", "Evicts the leader in place of a worker"),
         ],
@@ -217,7 +244,7 @@ const CAUSES: &[Causes] = &[
             ),
             (
                 "PreviousDuringEviction",
-                "Keeps the previous template for a spare",
+                "Keeps the previous template during a surge eviction",
             ),
             (
                 "PreviousBecauseRejected",
@@ -246,7 +273,7 @@ const CAUSES: &[Causes] = &[
             ),
             (
                 "AwaitingTarget",
-                "Scales the old roles beside a failing role",
+                "Scales the old roles while a new role is failing",
             ),
         ],
         without_row: "",
@@ -287,7 +314,7 @@ const CAUSES: &[Causes] = &[
             ),
             ("Outage", "Removes the last old group of a role"),
             (
-                "BrokenRoles",
+                "NonServingRoles",
                 "Removes an old role that cannot serve, beyond `maxUnavailable`",
             ),
         ],

@@ -1,4 +1,4 @@
-//! Each test asks all controllers that use a word of the glossary, and expects one answer.
+//! Checks that all controllers agree on the meaning of a glossary term, such as "serving".
 
 use std::sync::Arc;
 
@@ -37,7 +37,7 @@ fn add(cache: &mut Cache, set: &Lws, leaders: impl IntoIterator<Item = Builder<P
 
 /// The manager's metrics have a test of the same name.
 #[test]
-fn group_whose_worker_a_quota_rejects_is_partial() {
+fn group_is_partially_scheduled_if_a_quota_rejects_its_worker() {
     for (conditions, expected) in [("QuotaExceeded=True", true), ("", false)] {
         let set = demo()
             .status(json!({"conditions": parse_conditions(conditions)}))
@@ -59,7 +59,7 @@ fn group_whose_worker_a_quota_rejects_is_partial() {
 /// For the manager's metrics, see `accelerators_are_idle_while_their_group_does_not_serve`.
 #[test]
 fn failed_group_whose_containers_are_ready_again_does_not_serve() {
-    for (mark, expected) in [("true", false), ("", true)] {
+    for (recreate_pending, expected) in [("true", false), ("", true)] {
         let set = demo()
             .size(1)
             .replicas(1)
@@ -67,7 +67,7 @@ fn failed_group_whose_containers_are_ready_again_does_not_serve() {
             .spec(json!({"disruptionPolicy": {}}))
             .build();
         let pod = leader("demo", 0).size(1).on_node("a").ready();
-        let pod = pod.annotation(annotation::GROUP_RECREATE_PENDING, mark);
+        let pod = pod.annotation(annotation::GROUP_RECREATE_PENDING, recreate_pending);
         let mut cache = Cache::default();
         add(&mut cache, &set, [pod.clone()]);
         let snapshot = leaderworkerset::observe(set.key(), &cache).unwrap();
@@ -85,7 +85,7 @@ fn failed_group_whose_containers_are_ready_again_does_not_serve() {
 }
 
 #[test]
-fn role_is_starved_only_while_no_group_has_its_nodes_and_a_queue_makes_no_group_yield() {
+fn role_is_unscheduled_only_without_a_scheduled_group_and_a_queue_causes_no_reclaim() {
     let role = |name: &str| {
         let set = lws(name).label(ds_label::NAME, "llm").controlled_by(
             "DisaggregatedSet",
@@ -96,14 +96,14 @@ fn role_is_starved_only_while_no_group_has_its_nodes_and_a_queue_makes_no_group_
             .build()
     };
     let decode = |index| leader("decode", index).size(2).phase("Pending");
-    let refused = decode(0).condition(json!({
+    let unschedulable = decode(0).condition(json!({
         "type": "PodScheduled", "status": "False", "reason": "Unschedulable",
         "lastTransitionTime": NOW.to_string(),
     }));
     let queued = decode(0).scheduling_gates(&["kueue.x-k8s.io/admission"]);
     for (leaders, is_unscheduled_role, reclaims) in [
-        (vec![refused.clone()], true, true),
-        (vec![refused, decode(1).on_node("b")], false, false),
+        (vec![unschedulable.clone()], true, true),
+        (vec![unschedulable, decode(1).on_node("b")], false, false),
         (vec![queued], true, false),
     ] {
         let mut cache = Cache::default();
@@ -127,11 +127,11 @@ fn role_is_starved_only_while_no_group_has_its_nodes_and_a_queue_makes_no_group_
     }
 }
 
-/// Revisions 1, 2 and 3 each have a doubtful group, and the user returns to revision 2.
-/// For the order of slices, see
+/// Revisions 1, 2 and 3 each have an unready group with a Ready leader, and the user rolls back to
+/// revision 2. For the order of slices, see
 /// `return_to_an_earlier_bad_revision_is_no_rollback_for_slices_that_never_left_the_good_one`.
 #[test]
-fn only_a_revision_that_is_newer_than_the_target_is_given_up() {
+fn only_a_revision_that_is_newer_than_the_target_is_rolled_back() {
     let mut set = without_children(default_lws());
     for number in 1..=3 {
         let mut stored = revision(&set.lws, &number.to_string(), number);

@@ -1,10 +1,10 @@
-//! The annotations that the forecast advises, and what admission says to them.
+//! Tests the annotations that the forecast advises, and that admission accepts them.
 
 use lws_api::names::annotation;
 
 use super::*;
 use crate::admission::set::{mutate, validate};
-use crate::forecast::Change;
+use crate::forecast::PolicyChange;
 use crate::model::Capabilities;
 use crate::resources::revision::revision_data;
 use crate::revision::ds_hash;
@@ -109,7 +109,7 @@ fn sets() -> Vec<Fixture> {
         Fixture::ds(1, ["", ""]).with_sub_role("replicas: 1"),
         Fixture::ds(1, ["", ""]).with_sub_role("replicas: 0"),
         Fixture::ds(1, ["", ""]).with_sub_role("maxSurge: 0"),
-        // These have a warning, which the advice must end.
+        // These sets have an admission warning, which the advised annotation must remove.
         Fixture::lws(SURGE).patched(queued),
         Fixture::lws("disruptionPolicy: {maxUnavailable: 0}"),
     ]);
@@ -152,7 +152,7 @@ fn set_without_policies_gets_the_recommended_annotation() {
 }
 
 #[test]
-fn added_room_changes_the_annotation_and_keeps_its_other_keys() {
+fn added_capacity_changes_the_annotation_and_keeps_its_other_keys() {
     let others = "groupIdentity: \"Hash\"\nrevisionHistoryLimit: 5\n";
     let overrides = format!("{OVERRIDES_WITHOUT_CAPACITY}{others}");
     let full = Fixture::lws("").stored(Some(&overrides));
@@ -191,7 +191,7 @@ fn wait_and_deadlines_cover_a_long_load() {
 }
 
 #[test]
-fn slices_that_may_split_the_room_get_a_limit_in_their_annotation() {
+fn slices_that_may_split_the_capacity_get_a_limit_in_their_annotation() {
     let fixture = Fixture::ds(3, ["", ""]).stored(Some(OVERRIDES_WITH_CAPACITY));
     let expected = format!("{OVERRIDES_WITH_CAPACITY}maxConcurrentSliceUpdates: 1\n");
     assert_eq!(fixture.with_nodes(4, "").annotations(), [expected]);
@@ -209,6 +209,6 @@ fn rolling_in_place_is_a_separate_remedy() {
 fn wait_that_one_role_cannot_use_is_advised_for_the_others() {
     let fixture = Fixture::ds(1, [NO_RESTARTS, ""]).with_nodes(4, "");
     assert!(!fixture.annotations().concat().contains("waitFor"));
-    let edit = Remedy::Edit(Change::WaitForReplacement { seconds: 720 });
+    let edit = Remedy::Edit(PolicyChange::WaitForReplacement { seconds: 720 });
     assert!(fixture.forecast().remedies.contains(&edit));
 }

@@ -1,4 +1,4 @@
-//! The patch that raises `maxUnavailable`, and what admission makes of it.
+//! Tests the patch that raises `maxUnavailable`, and that admission accepts it.
 
 use lws_api::names::annotation::OVERRIDES;
 

@@ -1,21 +1,21 @@
-//! Computes the desired PodGroups at each scheduling [`Level`], from a [`TemplateSource`].
+//! Computes the desired PodGroups at each scheduling [`Level`], from a [`WorkloadSource`].
 
 use lws_api::names::{label, role};
 use lws_api::scheduling::Scheduling;
 
 use super::drift::compare_template;
 use super::names::{PodGroupScope, pod_group_name, worker_annotation};
-use super::parent::TemplateSource;
+use super::parent::WorkloadSource;
 use super::resources::DesiredPodGroup;
 use super::templates::{DesiredTemplate, Sizes, templates};
 use crate::gang_scheduling::error::SchedulingError;
 use crate::model::{Level, Lws, Pod, PodGroupSettings, StoredTemplate, Workload};
 
 /// Returns the PodGroup that spans the LeaderWorkerSet, or `None` at other levels and at zero
-/// replicas. `templates` are the desired templates of its own Workload.
+/// replicas. `templates` are the desired PodGroup templates of the set's own Workload.
 pub(crate) fn lws_pod_group<'a>(
     lws: &'a Lws,
-    source: TemplateSource<'a>,
+    source: WorkloadSource<'a>,
     level: Level,
     templates: &[DesiredTemplate],
 ) -> Option<DesiredPodGroup<'a>> {
@@ -23,12 +23,12 @@ pub(crate) fn lws_pod_group<'a>(
         return None;
     }
     let (workload_ref, settings) = match (source, templates) {
-        (TemplateSource::Own(workload), [template]) => (
+        (WorkloadSource::Own(workload), [template]) => (
             (workload.key().name.to_string(), template.name.to_owned()),
             template.settings.clone(),
         ),
-        (TemplateSource::Own(_), _) => return None,
-        (TemplateSource::Parent { workload, template }, _) => {
+        (WorkloadSource::Own(_), _) => return None,
+        (WorkloadSource::Parent { workload, template }, _) => {
             from_parent_template(workload, template)
         }
     };
@@ -42,7 +42,8 @@ pub(crate) fn lws_pod_group<'a>(
     })
 }
 
-/// Returns the reference to a parent's template and its settings, which are used unchanged.
+/// Returns the Workload and template names of a parent's PodGroup template, and its unchanged
+/// settings.
 fn from_parent_template(
     workload: &Workload,
     template: &StoredTemplate,
@@ -56,13 +57,13 @@ fn from_parent_template(
 pub(crate) fn group_pod_groups<'a>(
     lws: &'a Lws,
     scheduling: &Scheduling,
-    source: TemplateSource<'a>,
+    source: WorkloadSource<'a>,
     leader: &Pod,
     size: u32,
 ) -> Result<Vec<DesiredPodGroup<'a>>, SchedulingError> {
     match source {
-        TemplateSource::Own(workload) => from_own_workload(lws, scheduling, workload, leader, size),
-        TemplateSource::Parent { workload, template } => match Level::from_spec(scheduling) {
+        WorkloadSource::Own(workload) => from_own_workload(lws, scheduling, workload, leader, size),
+        WorkloadSource::Parent { workload, template } => match Level::from_spec(scheduling) {
             None => Err(SchedulingError::ambiguous_level()),
             Some(Level::Set) => Ok(Vec::new()),
             Some(Level::Replica) => {
@@ -81,8 +82,8 @@ pub(crate) fn group_pod_groups<'a>(
     }
 }
 
-/// Builds the PodGroups from the spec. Fails if the Workload differs from it, because a field that
-/// the API server dropped there would be dropped from the PodGroups too.
+/// Builds a group's PodGroups from the spec. Fails if the stored Workload differs from the spec,
+/// because the API server would drop the same fields from the PodGroups.
 fn from_own_workload<'a>(
     lws: &'a Lws,
     scheduling: &Scheduling,

@@ -33,7 +33,7 @@ pub(super) fn compare(
         ));
     }
     let mode = |settings: &PodGroupSettings| settings.disruption.unwrap_or(Disruption::Single);
-    // Without a desired class, any stored one is accepted as a server-side default.
+    // If no priority class is desired, accept any stored class as a server-side default.
     let is_class_same =
         desired.priority_class.is_empty() || stored.priority_class == desired.priority_class;
     if stored.topology != desired.topology
@@ -70,8 +70,8 @@ pub(super) fn drift_error(object: &str) -> SchedulingError {
     )
 }
 
-/// Builds the error for a field that a disabled feature gate dropped. Continuing would run the pods
-/// without the requested constraints.
+/// Builds the error for a field that the API server dropped because a feature gate is off.
+/// Continuing would run the pods without the requested constraints.
 fn dropped(object: &str, field: &str, gate: &str) -> SchedulingError {
     SchedulingError::new(
         SchedulingReason::Invalid,

@@ -62,8 +62,8 @@ pub(crate) fn split_random_suffix(value: &str) -> (&str, &str) {
     value.split_once('.').unwrap_or((value, ""))
 }
 
-/// Returns the `workload-name` annotation for the leader's workers: the leader's own value if it is
-/// well formed and refers to `workload`, and otherwise `workload`.
+/// Returns the `workload-name` annotation for the leader's workers. That is the leader's own value
+/// if it is well formed and refers to `workload`, and otherwise `workload` itself.
 pub(crate) fn worker_annotation<'a>(leader: &'a Pod, workload: &'a str) -> &'a str {
     let value = state::workload_name(&leader.meta).unwrap_or_default();
     let (name, random) = split_random_suffix(value);

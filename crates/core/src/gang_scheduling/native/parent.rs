@@ -17,16 +17,16 @@ use crate::model::{ControllerRef, Lws, Meta, StoredTemplate, Workload};
 /// The limit on the length of the owner chain, which guards against cycles.
 const MAX_OWNER_DEPTH: usize = 16;
 
-/// The result of looking up a *parent* Workload: one that belongs to an owner of the
-/// LeaderWorkerSet, and whose template the LeaderWorkerSet uses instead of having its own Workload.
+/// The result of looking up a *parent* Workload, which belongs to an owner of the LeaderWorkerSet.
+/// The LeaderWorkerSet uses a template of that Workload instead of creating its own.
 pub type Parent = Result<Arc<Workload>, SchedulingError>;
 
-/// The source of PodGroup templates.
+/// The Workload that provides the PodGroup templates.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) enum TemplateSource<'a> {
+pub(crate) enum WorkloadSource<'a> {
     /// The LeaderWorkerSet's own Workload.
     Own(&'a Workload),
-    /// The Workload of an owner; see [`Parent`].
+    /// The Workload of one of the LeaderWorkerSet's owners.
     Parent {
         workload: &'a Workload,
         /// The template that the LeaderWorkerSet's annotation selects.
@@ -34,9 +34,9 @@ pub(crate) enum TemplateSource<'a> {
     },
 }
 
-impl<'a> TemplateSource<'a> {
-    /// Resolves the source. Returns `None` if the LeaderWorkerSet's own Workload does not exist
-    /// yet.
+impl<'a> WorkloadSource<'a> {
+    /// Selects the `parent` Workload if the LeaderWorkerSet uses one, and otherwise its `own`.
+    /// Returns `None` if its own Workload does not exist yet.
     pub fn resolve(
         lws: &Lws,
         own: &'a [Arc<Workload>],

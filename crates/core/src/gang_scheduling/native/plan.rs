@@ -10,7 +10,7 @@ use lws_api::scheduling::Scheduling;
 
 use super::desired::{group_pod_groups, lws_pod_group};
 use super::names::{PodGroupScope, pod_group_name, worker_annotation};
-use super::parent::TemplateSource;
+use super::parent::WorkloadSource;
 use super::templates::{DesiredTemplate, sizes, templates};
 use super::workload::WorkloadLookup;
 use super::{pod_groups, workload};
@@ -60,9 +60,9 @@ pub(crate) fn plan_lws(
 /// Creates, adopts or updates the Workload. Returns `None` if the leader StatefulSet or Deployment
 /// must not be written yet.
 ///
-/// The Workload's name ends up in the leaders' pod template, where a change would replace every
-/// group. So before a missing Workload gets a new name, an orphan is adopted or the name that the
-/// existing leaders use is taken over. Both happen after a restore from backup.
+/// The Workload's name is part of the leaders' pod template, so a new name would replace every
+/// group. If the Workload is missing, as after a restore from backup, this first tries to adopt an
+/// orphan. Otherwise it reuses the name that the existing leaders have.
 fn use_own_workload(
     input: &LwsInput<'_>,
     scheduling: &Scheduling,
@@ -78,7 +78,7 @@ fn use_own_workload(
     let (level, templates) = templates(&lws.spec, scheduling, sizes)?;
     let mut found = workload::find(lws, &gangs.workloads)?;
     if let WorkloadLookup::Missing(key) = &mut found {
-        // An orphan is only usable if its immutable fields match.
+        // Adopt an orphaned Workload only if its immutable fields match the spec.
         let orphan = gangs.adoptable_workloads(lws).find(|orphan| {
             workload::ensure(lws, &WorkloadLookup::Existing(orphan), &templates).is_ok()
         });
@@ -99,7 +99,8 @@ fn use_own_workload(
     match gangs.source(lws)? {
         Some(source) => ensure_lws_pod_group(input, source, level, &templates, out)?,
         None if level == Level::Set => {
-            // The PodGroup's owner reference needs the UID of the new Workload.
+            // Wait for the next reconcile, because the PodGroup's owner reference needs the UID of
+            // the new Workload.
             out.status.is_unfinished = true;
             return Ok(None);
         }
@@ -109,7 +110,7 @@ fn use_own_workload(
     Ok(Some(PodGroupRef { level, workload }))
 }
 
-/// Uses the Workload of one of the LeaderWorkerSet's owners.
+/// Plans the PodGroup of a LeaderWorkerSet that uses the Workload of one of its owners.
 fn use_parent_workload(
     input: &LwsInput<'_>,
     scheduling: &Scheduling,
@@ -130,7 +131,7 @@ fn use_parent_workload(
 /// Creates or updates the PodGroup that spans all groups, if the level has one.
 fn ensure_lws_pod_group(
     input: &LwsInput<'_>,
-    source: TemplateSource<'_>,
+    source: WorkloadSource<'_>,
     level: Level,
     templates: &[DesiredTemplate],
     out: &mut LwsGangPlan,
@@ -151,7 +152,8 @@ fn reserved_names(input: &LwsInput<'_>, reference: &PodGroupRef) -> BTreeSet<Str
         Level::Set if input.lws.spec.replicas() > 0 => {
             BTreeSet::from([pod_group_name(workload, PodGroupScope::Lws, "", "")])
         }
-        // A leader references its PodGroup before that is created, so no name has to be reserved.
+        // Reserve no name for a group's PodGroup, because its leader references it before it is
+        // created.
         Level::Set | Level::Replica => BTreeSet::new(),
         Level::Role => input
             .leaders
@@ -163,10 +165,11 @@ fn reserved_names(input: &LwsInput<'_>, reference: &PodGroupRef) -> BTreeSet<Str
     }
 }
 
-/// Returns a predicate for whether an unused PodGroup holds devices for a leader that was replaced.
+/// Returns a predicate for whether an unused PodGroup still holds ResourceClaims for a leader that
+/// was replaced.
 ///
-/// An empty PodGroup reserves nothing but its ResourceClaims. It is created after its leader, so a
-/// younger leader at the same index is a replacement.
+/// An empty PodGroup reserves nothing but its ResourceClaims. A PodGroup is created after its
+/// leader, so a leader at the same index that is newer than the PodGroup is a replacement.
 fn superseded_check(input: &LwsInput<'_>) -> impl Fn(&Meta) -> bool {
     let leaders_created: BTreeMap<u32, _> = input
         .leaders
@@ -233,8 +236,8 @@ pub(crate) fn plan_group(
         ));
         return Ok(());
     };
-    // An error in one PodGroup must not block the second PodGroup of the group, which existing pods
-    // may be waiting for.
+    // Collect errors instead of returning at the first. Existing pods may be waiting for the
+    // group's second PodGroup.
     let mut errors = Vec::new();
     for desired in group_pod_groups(lws, scheduling, source, leader, size(leader, input.spec))? {
         let note = format!("Failed to write PodGroup {}", desired.name);
@@ -276,8 +279,9 @@ pub(crate) fn worker_pod_group(input: &GroupInput<'_>) -> Option<PodGroupRef> {
     Some(PodGroupRef { level, workload })
 }
 
-/// Returns whether an older upstream release created `workers` without the random suffix of the
-/// leader's PodGroup name. Leaders with `groupIdentity: Hash` have no suffix.
+/// Returns whether the `workers` reference another PodGroup than their leader. Older upstream
+/// releases created workers without the random suffix of the leader's PodGroup name. Leaders with
+/// `groupIdentity: Hash` have no suffix.
 pub(crate) fn is_split(input: &GroupInput<'_>, workers: &StatefulSet) -> bool {
     let current = state::workload_name(&workers.template_annotations).unwrap_or_default();
     is_annotated(input.leader)
@@ -298,7 +302,8 @@ fn is_annotated(pod: &Pod) -> bool {
     state::scheduling_level(&pod.meta).is_some()
 }
 
-/// Returns the group size. The leader's annotation is correct even if its revision is not cached.
+/// Returns the group size. Prefers the leader's annotation, which is correct even if the leader's
+/// revision is not cached.
 fn size(leader: &Pod, spec: &LeaderWorkerSetSpec) -> u32 {
     leader.group_size().unwrap_or_else(|| group_size(spec))
 }

@@ -72,7 +72,8 @@ pub(super) fn check_existing(
     compare(&stored.settings, &desired.settings, &desired.display_name())
 }
 
-/// Returns the labels that differ, and all owner references if that of the Workload is missing.
+/// Returns the metadata to patch: the labels that differ, and the owner references if the Workload
+/// is missing among them.
 fn changed_metadata(desired: &DesiredPodGroup<'_>, stored: &PodGroup) -> ObjectMeta {
     let mut metadata = ObjectMeta::default();
     let labels = string_map(
@@ -89,7 +90,7 @@ fn changed_metadata(desired: &DesiredPodGroup<'_>, stored: &PodGroup) -> ObjectM
     if let Some(workload) = desired.workload.map(workload_reference)
         && owners.iter().all(|owner| owner.uid != workload.uid)
     {
-        // A merge patch replaces the whole list.
+        // Send the existing owners too, because a merge patch replaces the whole list.
         owners.push(workload);
         metadata.owner_references = Some(owners);
     }

@@ -93,8 +93,8 @@ pub(crate) fn templates(
 
 /// Computes the gang sizes from the spec and the sizes of the `existing` groups.
 ///
-/// The `exhausted` groups are not recreated, so they are left out. If the gang waited for their
-/// pods, no other group could be scheduled again.
+/// `exhausted` is the number of failed groups that are no longer recreated. They are left out,
+/// because a gang that waited for their pods could never be scheduled again.
 pub(crate) fn sizes(spec: &LeaderWorkerSetSpec, existing: &[u32], exhausted: usize) -> Sizes {
     let replicas = u32::try_from(spec.replicas())
         .unwrap_or_default()
@@ -106,14 +106,14 @@ pub(crate) fn sizes(spec: &LeaderWorkerSetSpec, existing: &[u32], exhausted: usi
     }
 }
 
-/// Returns the `minCount` of a gang that spans a LeaderWorkerSet: the number of pods that is
-/// guaranteed to exist even while a rollout changes the group size. A higher count could block the
-/// gang indefinitely.
+/// Returns the `minCount` of a gang that spans a LeaderWorkerSet. That is the number of pods that
+/// are guaranteed to exist, even while a rollout changes the group size. A higher count could block
+/// the gang indefinitely.
 ///
-/// `existing` holds the sizes of the current groups and `size` is the desired size. An existing
-/// group may keep its size or be replaced with the desired one, and a missing group may be
-/// recreated with the smallest size in use. With 3 replicas of size 3 and existing groups of 3 and
-/// 2, the result is 3 + 2 + 2.
+/// `existing` holds the sizes of the current groups, and `size` is the desired size. An existing
+/// group counts with the smaller of its own size and `size`. A missing group counts with the
+/// smallest size in use. With 3 replicas of size 3 and existing groups of 3 and 2, the result is 3
+/// + 2 + 2.
 pub(super) fn lws_min_count(replicas: u32, size: u32, existing: &[u32]) -> u32 {
     let mut guaranteed: Vec<u32> = existing.iter().map(|group| size.min(*group)).collect();
     guaranteed.sort_unstable();

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::desired::group_pod_groups;
 use super::drift::{Difference, compare};
 use super::names::worker_annotation;
-use super::parent::TemplateSource;
+use super::parent::WorkloadSource;
 use super::templates::{Sizes, lws_min_count, templates};
 use super::{pod_groups, workload};
 use crate::gang_scheduling::native::resources as build;
@@ -215,7 +215,7 @@ fn groups<'a>(
     size: u32,
 ) -> Vec<DesiredPodGroup<'a>> {
     let pod = mutated_leader("vllm-68d7549f75.x7k2p", "vllm-68d7549f75.x7k2p-0-7c9d4f5b8");
-    let source = TemplateSource::Own(workload);
+    let source = WorkloadSource::Own(workload);
     group_pod_groups(lws, &scheduling(requested.clone()), source, &pod, size).unwrap()
 }
 

@@ -15,8 +15,8 @@ const DEFAULT_TOPOLOGY_MODE: &str = "hard";
 
 /// The effective Volcano annotations of a group, each with the place where it is set.
 ///
-/// Volcano copies these from a pod only to a PodGroup that it creates itself, so those of the pod
-/// templates take effect only through this type.
+/// Volcano copies pod annotations only to PodGroups that it creates itself. lws therefore has to
+/// apply the annotations of the pod templates to its own PodGroups.
 #[derive(Debug)]
 pub(crate) struct VolcanoAnnotations(BTreeMap<String, (AnnotationSource, String)>);
 
@@ -43,12 +43,13 @@ pub(crate) struct NetworkTopology<'a> {
 pub(crate) enum TopologyError<'a> {
     UnknownMode(AnnotationSource, &'a str),
     InvalidTier(AnnotationSource, &'a str),
-    /// The mode is set in this place, and the tier nowhere.
+    /// The topology mode is set at this source, but no source sets the tier.
     MissingTier(AnnotationSource),
 }
 
 impl VolcanoAnnotations {
-    /// Takes each key from the first [`AnnotationSource`] that has it.
+    /// Merges the Volcano annotations. For each key, the LeaderWorkerSet takes precedence, then the
+    /// leader template, the worker template and the DisaggregatedSet.
     pub fn merge<'a>(
         lws: impl Iterator<Item = (&'a str, &'a str)>,
         group: &LeaderWorkerTemplate,
@@ -117,7 +118,7 @@ impl VolcanoAnnotations {
     ) {
         for (key, value) in annotations {
             let (key, value) = (key.as_ref(), value.as_ref());
-            // Charts often render an unset queue as an empty string.
+            // Treat an empty queue name as unset, because Helm charts often render it that way.
             let is_queue = key == VOLCANO_QUEUE_NAME && !value.is_empty();
             if is_queue || key.starts_with(VOLCANO_PREFIX) {
                 self.0

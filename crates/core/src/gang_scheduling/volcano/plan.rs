@@ -21,8 +21,8 @@ use crate::resources::group_size;
 
 /// The number of missing leaders whose PodGroups are created in advance.
 ///
-/// The others get a PodGroup once they exist, and Volcano keeps them pending until then. A pod
-/// quota therefore also limits PodGroups.
+/// Further leaders get a PodGroup once they exist, and Volcano keeps them pending until then. A pod
+/// quota therefore also limits the number of PodGroups.
 const LOOKAHEAD: usize = 16;
 
 /// A group index that needs a PodGroup.
@@ -33,7 +33,7 @@ struct ExpectedGroup<'a> {
     leader: Option<&'a Pod>,
 }
 
-/// Plans the PodGroups that the LeaderWorkerSet owns, and collects the errors of single groups.
+/// Plans the PodGroups that the LeaderWorkerSet owns, and collects the errors of individual groups.
 pub(crate) fn plan_lws(
     input: &LwsInput<'_>,
     scheduling: &Scheduling,
@@ -61,7 +61,7 @@ pub(crate) fn plan_lws(
     SchedulingError::combine(errors)
 }
 
-/// Creates one batch of the PodGroups that [`expected_groups`] lists, and deletes unused ones.
+/// Creates one batch of the missing PodGroups of an Ordinal set, and deletes unused PodGroups.
 fn ensure_pod_groups(
     input: &LwsInput<'_>,
     ordinals: &Ordinals<'_>,
@@ -118,11 +118,11 @@ fn ensure_pod_groups(
     SchedulingError::combine(errors)
 }
 
-/// Returns a predicate for whether the leader StatefulSet has moved past an unused PodGroup: the
-/// leader at its index has the current revision, or that index is scaled away.
+/// Returns a predicate for whether an unused PodGroup can be deleted at once. That is the case if
+/// the leader at its index has the new revision, or if a scale-down removed that index.
 ///
-/// Volcano reserves `minResources` even for an empty PodGroup, which would keep the replacement of
-/// the group waiting on a full cluster.
+/// Volcano reserves `minResources` even for an empty PodGroup. On a full cluster, that would keep
+/// the replacement group waiting.
 fn superseded_check(input: &LwsInput<'_>, ordinals: &Ordinals<'_>) -> impl Fn(&Meta) -> bool {
     let updated: BTreeSet<u32> = input
         .leaders
@@ -164,7 +164,8 @@ fn expected_groups<'a>(input: &LwsInput<'a>, ordinals: &Ordinals<'a>) -> Vec<Exp
         let leader = leaders.get(&index).copied();
         let current = leader.map_or("", |leader| leader.meta.label(label::REVISION));
         let revision = if index >= ordinals.partition {
-            // The leader has the new revision, or is about to be replaced by one that has.
+            // At or above the partition, the leader has the new revision or is about to be replaced
+            // by a leader that has it.
             ordinals.revision
         } else if current.is_empty() {
             ordinals.previous_revision
@@ -180,15 +181,16 @@ fn expected_groups<'a>(input: &LwsInput<'a>, ordinals: &Ordinals<'a>) -> Vec<Exp
     indexes.range(..ordinals.replicas).map(expected).collect()
 }
 
-/// Checks and completes the PodGroup of one group, or creates it if the leader is to own it.
+/// Plans the PodGroup of one group. Checks an existing PodGroup and adds its missing fields.
+/// Creates a missing PodGroup if the leader is its owner.
 pub(crate) fn plan_group(
     input: &GroupInput<'_>,
     out: &mut GroupGangPlan,
 ) -> Result<(), SchedulingError> {
     let (lws, leader, spec) = (input.lws, input.leader, input.spec);
     let is_served = input.gangs.capabilities.served.pod_group;
-    // A group created before Volcano was enabled must keep running. Only new workers need its
-    // PodGroup.
+    // A group that was created before Volcano was enabled must keep running. Skip it if it has no
+    // workers, because only new workers need its PodGroup, or if Volcano's API is missing.
     let predates_provider = lws.spec.scheduling.is_none() && !is_member(leader);
     if predates_provider && (group_size(spec) < 2 || !is_served) {
         return Ok(());
@@ -221,7 +223,7 @@ pub(crate) fn plan_group(
                 out.blocked = Some(blocked.into_error());
             }
         },
-        // The LeaderWorkerSet controller creates it.
+        // Wait for the LeaderWorkerSet controller, which creates the PodGroups that the set owns.
         None if matches!(owner, Owner::Lws(_)) => {
             out.blocked = Some(SchedulingError::pod_group_missing(name))
         }

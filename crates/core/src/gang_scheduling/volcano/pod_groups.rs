@@ -52,9 +52,11 @@ pub(super) fn create(desired: &DesiredVolcanoGroup<'_>, body: Value) -> Step {
     Step::new(Reason::PodGroupMissing, intent)
 }
 
-/// Builds the step that adds the [`missing_fields`] of an owned PodGroup, if there are any.
+/// Builds the step that adds a missing priority class or `minResources` to an owned PodGroup, if
+/// needed.
 pub(super) fn complete(desired: &DesiredVolcanoGroup<'_>, stored: &VolcanoGroup) -> Option<Step> {
-    // Volcano keeps writing the status, so a resourceVersion would only cause conflicts.
+    // Require only the same UID. Volcano keeps writing the status, so a resourceVersion
+    // precondition would cause conflicts.
     let intent = Intent::patch(
         Target::of(Kind::VolcanoPodGroup, &stored.meta),
         Precondition::same_object(&stored.meta),
@@ -66,14 +68,15 @@ pub(super) fn complete(desired: &DesiredVolcanoGroup<'_>, stored: &VolcanoGroup)
 /// The reason why an existing PodGroup is unusable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum UnusablePodGroup {
-    /// It is terminating or awaits garbage collection.
+    /// The PodGroup is terminating or awaits garbage collection.
     Terminating(SchedulingError),
-    /// It has another controller, or none.
+    /// The PodGroup has another controller, or none.
     Foreign(SchedulingError),
 }
 
 impl UnusablePodGroup {
-    /// Returns a warning unless the conflict resolves by itself.
+    /// Returns a warning event for a PodGroup of another owner. A terminating PodGroup needs none,
+    /// because it disappears by itself.
     pub(super) fn event(&self, regarding: Reference) -> Option<Event> {
         match self {
             Self::Terminating(_) => None,

@@ -7,8 +7,8 @@ use crate::cache::PriorityClasses;
 use crate::model::ObjectKey;
 use crate::resources::group_size;
 
-/// Returns the class of the group's most important pod, because losing any pod stops the group.
-/// If a class is not cached, the result is the [`provisional_class`].
+/// Returns the priority class of the group's highest-priority pod, because losing any pod stops the
+/// group. If a PriorityClass is not cached, returns the [`provisional_class`].
 pub(super) fn priority_class<'a>(
     spec: &'a LeaderWorkerSetSpec,
     classes: &PriorityClasses,
@@ -26,8 +26,8 @@ pub(super) fn priority_class<'a>(
     }
 }
 
-/// Returns the class that a group has while its classes cannot be compared, because one does not
-/// exist yet or the manager may not list them: the leader's, or else the workers'.
+/// Returns the leader's priority class, or else the workers'. A group uses this class while the two
+/// cannot be compared, because a PriorityClass does not exist yet or the manager may not list them.
 pub(super) fn provisional_class(spec: &LeaderWorkerSetSpec) -> Option<&str> {
     let group = &spec.leader_worker_template;
     let leader = group.leader_template().priority_class_name();

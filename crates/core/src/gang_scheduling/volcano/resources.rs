@@ -32,16 +32,16 @@ pub(super) struct DesiredVolcanoGroup<'a> {
     /// The revision label of the pods.
     pub revision: &'a str,
     pub owner: Owner<'a>,
-    /// The object that receives the event if a PodGroup of another owner holds the name.
+    /// The object that receives the warning event if another owner's PodGroup already has the name.
     pub regarding: Reference,
 }
 
 /// The controller of a PodGroup.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Owner<'a> {
-    /// The PodGroup is garbage collected with its leader.
+    /// The leader owns the PodGroup, which is garbage collected with it.
     Leader(&'a Pod),
-    /// The PodGroup is created before its leader.
+    /// The LeaderWorkerSet owns the PodGroup, which is created before its leader.
     Lws(&'a Lws),
 }
 
@@ -107,17 +107,18 @@ pub(super) fn volcano_group(input: &DesiredVolcanoGroup<'_>) -> Value {
         min_resources: input.min_resources(),
         queue: annotations.queue().map(|(_, name)| name),
         priority_class_name: priority_class(input.spec, &input.gangs.priority_classes),
-        // An invalid topology was stored before admission checked it, and must not stop the group.
+        // Ignore invalid topology annotations. They were stored without validation, and must not
+        // stop the group.
         network_topology: annotations.network_topology().unwrap_or_default(),
     };
     custom_resource(Kind::VolcanoPodGroup, metadata, spec)
 }
 
-/// Builds the merge patch that adds the priority class and the resources that `stored` lacks, as a
-/// PodGroup from upstream does. Returns `None` if it lacks neither. A [`provisional_class`] counts
-/// as lacking, but a class that another writer chose is kept.
+/// Builds the merge patch that adds the priority class and `minResources` if `stored` lacks them,
+/// as a PodGroup from upstream does. Returns `None` if nothing is missing. A [`provisional_class`]
+/// is replaced, but a class that another client chose is kept.
 ///
-/// The queue and the topology are left alone: Volcano could evict a running group to enforce the
+/// The queue and the topology are never patched. Volcano could evict a running group to enforce the
 /// quota of another queue, or be unable to replace a pod within a new topology.
 pub(super) fn missing_fields(
     input: &DesiredVolcanoGroup<'_>,
@@ -142,8 +143,8 @@ pub(super) fn missing_fields(
 }
 
 impl DesiredVolcanoGroup<'_> {
-    /// A leader created before Volcano was enabled does not reference the PodGroup, so a full gang
-    /// could not form. Its workers are scheduled individually.
+    /// Returns whether the group is scheduled as a gang. A leader that was created before Volcano
+    /// was enabled does not reference the PodGroup, so its workers are scheduled individually.
     fn is_gang(&self) -> bool {
         match self.owner {
             Owner::Leader(leader) => is_member(leader),
@@ -151,8 +152,8 @@ impl DesiredVolcanoGroup<'_> {
         }
     }
 
-    /// Covers the whole group even if `minMember` is 1, so that Volcano starts a leader only if its
-    /// queue has room for the workers.
+    /// Returns `spec.minResources`. It covers the whole group even if `minMember` is 1, so that
+    /// Volcano starts a leader only if the queue also has capacity for the workers.
     fn min_resources(&self) -> Option<Requests> {
         if !self.is_gang() {
             return None;
@@ -161,10 +162,10 @@ impl DesiredVolcanoGroup<'_> {
     }
 }
 
-/// Returns `spec.minMember`.
+/// Returns `spec.minMember`, which is normally the group size.
 ///
-/// If workers are created only once the leader is scheduled or ready, waiting for them would
-/// deadlock. An explicit `spec.scheduling` always requests the full gang.
+/// It is 1 if workers are created only after the leader is scheduled or ready, because waiting for
+/// them would deadlock. An explicit `spec.scheduling` always requests the full gang.
 fn min_member(spec: &LeaderWorkerSetSpec) -> u32 {
     let is_leader_first =
         spec.startup_policy() == StartupPolicy::LeaderReady || leader_topology(spec).is_some();

@@ -11,11 +11,12 @@ use super::DecodeErrors;
 
 type Fields<'a> = BTreeMap<String, &'a RawValue>;
 
-/// Returns `json` with an [estimated](JsonSize) memory of at most about `max_bytes`.
+/// Drops fields from `json` until its [estimated](JsonSize) memory is at most about `max_bytes`.
 ///
-/// The field sets in `managedFields` are dropped first. That is no error, because they only tell
-/// which client edited a template. Whole second-level fields follow, such as `spec.template`, the
-/// largest first. The fields that identify an object are small, so they stay.
+/// `managedFields[].fieldsV1` is dropped first. This is not reported as an error, because those
+/// fields only show which client edited a template. Then whole second-level fields are dropped,
+/// such as `spec.template`, the largest first. The fields that identify an object are small, so
+/// they remain.
 pub(super) fn shrink<'a>(
     json: &'a str,
     max_bytes: usize,
@@ -61,7 +62,8 @@ enum Section<'a> {
     Other(&'a RawValue),
 }
 
-/// A second-level field, or a top-level field that has none.
+/// A piece of an object that can be dropped: a second-level field, or a top-level field without
+/// subfields.
 struct Part<'a> {
     section: &'a str,
     name: Option<String>,

@@ -1,5 +1,5 @@
-//! Infers which removed role or sub-role of a DisaggregatedSet an added one replaces. The spec does
-//! not record renames.
+//! Infers whether a role or sub-role of a DisaggregatedSet was renamed, by matching added names
+//! with removed names. The spec does not record renames.
 
 use std::collections::BTreeMap;
 
@@ -7,12 +7,16 @@ use lws_api::disaggregatedset::{DisaggregatedSetSpec, Role, ScalingMode};
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use serde_json::Value;
 
-/// Returns the names in `before` that `name` in `after` may have had, which is `name` itself if it
-/// is not new. The values tell entries apart: a [`RoleContent`], or `()` for sub-roles.
+/// Returns the names that the role or sub-role `name` may have had before an update. If `name` is
+/// not new, that is `name` itself.
 ///
-/// `is_scaled` tells whether a removed name had a scaler, or an added one has. A role usually keeps
-/// its scaling mode through a rename, so such names are first matched only with each other. If
-/// more of them are added than removed, some cannot have had a scaler, and the content tells which.
+/// `before` and `after` map each name to the content by which it is recognized: a [`RoleContent`],
+/// or `()` for sub-roles. `is_scaled` says whether a removed name had a scaler, or an added name
+/// has one.
+///
+/// A rename usually keeps the scaling mode, so names with scalers are first matched with each
+/// other. If more of those were added than removed, some had no scaler before, and their content
+/// shows which.
 pub(crate) fn previous_names<'a, T: PartialEq>(
     name: &str,
     before: &BTreeMap<&'a str, T>,
@@ -32,7 +36,8 @@ pub(crate) fn previous_names<'a, T: PartialEq>(
     let same = names_with(content, &removed);
     let had_no_scaler = scaled_added.len() > scaled_removed.len()
         && names_with(content, &scaled_removed).is_empty()
-        // Otherwise one of the added names with this content may replace a scaled one.
+        // Each added name with this content needs a removed name with the same content. Otherwise
+        // one of them may replace a role that had a scaler.
         && same.len() >= names_with(content, &added).len();
     if had_no_scaler {
         return same;
@@ -44,8 +49,8 @@ pub(crate) fn previous_names<'a, T: PartialEq>(
     candidates(content, &removed, &added)
 }
 
-/// Returns the removed names that had `content`, or else those whose content has not moved to an
-/// added name.
+/// Returns the removed names that had `content`. If there are none, returns the removed names whose
+/// content no added name has taken over.
 fn candidates<'a, T: PartialEq>(
     content: &T,
     removed: &[(&'a str, &T)],
@@ -81,7 +86,7 @@ fn difference<'a, 'm, T>(
         .collect()
 }
 
-/// Returns whether `ds` has a role of this name that is scaled externally, itself or in a sub-role.
+/// Returns whether the role `name`, or one of its sub-roles, has `scaling.mode: External`.
 pub(crate) fn has_scaler(ds: &DisaggregatedSetSpec, name: &str) -> bool {
     let is_scaled = |role: &Role| {
         if !role.has_sub_roles() {
@@ -96,7 +101,7 @@ pub(crate) fn has_scaler(ds: &DisaggregatedSetSpec, name: &str) -> bool {
         .any(|role| role.name == name && is_scaled(role))
 }
 
-/// The size and the containers of a role, by which it is recognized under another name. A role and
+/// The group size and the containers of a role, by which a renamed role is recognized. A role and
 /// its LeaderWorkerSets have the same content.
 #[derive(Debug, PartialEq)]
 pub(crate) struct RoleContent {

@@ -2,7 +2,7 @@
 
 use lws_api::scheduling::Scheduling;
 
-/// The *scheduling level* that `spec.scheduling` configures, which is the scope of one PodGroup.
+/// The *scheduling level* of `spec.scheduling`: which pods share one PodGroup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
 #[strum(serialize_all = "snake_case")]
 pub enum Level {
@@ -16,7 +16,8 @@ pub enum Level {
 }
 
 impl Level {
-    /// Returns the configured level, which defaults to `Replica`, or `None` if several are set.
+    /// Returns the configured level, which defaults to `Replica`. Returns `None` if `scheduling`
+    /// has fields of several levels.
     pub fn from_spec(scheduling: &Scheduling) -> Option<Self> {
         let replica = scheduling.replica.as_ref();
         let for_lws = scheduling.scheduling_policy.is_some()
@@ -57,7 +58,7 @@ impl Level {
 /// The pod annotations from which the pod webhook derives a PodGroup name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PodGroupRef {
-    /// The scope of the PodGroup.
+    /// Which pods share the PodGroup.
     pub level: Level,
     /// The Workload name, optionally with the random suffix that is unique to one leader pod.
     pub workload: String,

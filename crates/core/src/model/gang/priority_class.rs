@@ -9,9 +9,9 @@ use crate::model::Meta;
 pub struct PriorityClass {
     /// Metadata. The namespace is empty.
     pub meta: Meta,
-    /// The priority of its pods. A higher value is more important.
+    /// The priority of the pods in this class. A higher value is more important.
     pub value: i32,
-    /// Whether it applies to the pods that name no class (`globalDefault`).
+    /// Whether this class applies to pods without a `priorityClassName` (`globalDefault`).
     pub is_global_default: bool,
 }
 

@@ -1,4 +1,5 @@
-//! Volcano PodGroups. Of their spec, the cache keeps only what shows whether it is incomplete.
+//! Volcano PodGroups. The cache keeps only the spec fields that show whether a PodGroup lacks its
+//! priority class or some of its `minResources`.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
 //! Applies `minReadySeconds` to a group.
 //!
-//! The time is measured from the last transition of each pod's `Ready` condition, so it survives a
-//! restart of the manager and starts again whenever a pod of the group was unready.
+//! The time counts from the last transition of each pod's `Ready` condition. So it survives a
+//! restart of the controller, and starts again after any pod of the group was unready.
 
 use std::time::Duration;
 
@@ -11,8 +11,9 @@ use crate::model::Pod;
 
 /// Returns the time from which all `pods` have been ready for `min_ready_seconds`.
 ///
-/// Returns `None` if a pod is unready or, as in Kubernetes, reports no transition time. Without a
-/// minimum, ready pods are available regardless of the clocks of their nodes.
+/// Returns `None` if a pod is unready or, as in Kubernetes, reports no transition time. If
+/// `min_ready_seconds` is 0 or unset, ready pods are always available, even if a node's clock is
+/// ahead.
 pub fn available_at<'a>(
     pods: impl IntoIterator<Item = &'a Pod>,
     min_ready_seconds: Option<i32>,

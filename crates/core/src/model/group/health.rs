@@ -1,27 +1,29 @@
-//! Whether a group serves. Ask here instead of combining readiness with termination and failure.
+//! Decides whether a group is serving, from its readiness, termination and recorded failures.
+//! Callers use [`Health`] instead of combining those themselves.
 
 use std::sync::Arc;
 
 use super::GroupView;
 use crate::model::{IgnoredContainers, Pod};
 
-/// Whether a group serves. The first variant that applies is the one.
+/// Whether a group is serving, or why it is not. If several variants apply, the first is used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Health {
     /// The group is being deleted. Its pods may still be ready.
     Leaving,
-    /// The group [has failed](Pod::has_failed_group), although its containers are ready again.
+    /// The group is ready, but [a failure is recorded](Pod::has_failed_group) on its leader. It
+    /// will be recreated or stopped.
     Failed,
-    /// The group is ready. Only such a group justifies the removal of another.
+    /// The group is ready. Only a serving group allows lws to remove another group in its place.
     Serving,
-    /// The group is unready, but its leader is Ready and so gets requests.
+    /// The group is unready, but its leader is Ready, so Services still send it requests.
     LeaderOnlyReady,
     /// The leader is not Ready.
     Down,
 }
 
 impl Health {
-    /// Returns the health as far as the `leader` alone shows it.
+    /// Returns the health of a group, judged only by its leader pod.
     pub fn of_leader(leader: &Pod) -> Self {
         GroupView::of_leader(leader).health(leader.ready)
     }
@@ -33,7 +35,8 @@ impl Health {
 }
 
 impl GroupView<'_> {
-    /// Returns the health, given the answer of one of the [sources of readiness](GroupView).
+    /// Returns the health of the group. `is_ready` is the result of one of the readiness predicates
+    /// of [`GroupView`].
     pub fn health(self, is_ready: bool) -> Health {
         if self.is_terminating() {
             Health::Leaving
@@ -48,13 +51,14 @@ impl GroupView<'_> {
         }
     }
 
-    /// Returns the health, with readiness [by labels](Self::is_ready_by_labels).
+    /// Returns the health of the group, with readiness from [`Self::is_ready_by_labels`]. `pods`
+    /// are the pods with the group's index label.
     pub fn health_by_labels(self, pods: &[&Pod], ignored: &IgnoredContainers) -> Health {
         self.health(self.is_ready_by_labels(pods, ignored))
     }
 
-    /// Like [`health`](Self::health), but notices the deletion of one of the `workers` before that
-    /// worker becomes unready.
+    /// Like [`health`](Self::health), but a ready group also counts as `Leaving` if one of its
+    /// `workers` is terminating.
     pub fn health_with(self, workers: &[Arc<Pod>], is_ready: bool) -> Health {
         if is_ready && workers.iter().any(|pod| pod.meta.is_terminating()) {
             return Health::Leaving;

@@ -1,6 +1,6 @@
 //! The names and keys that assign pods to groups and subgroups.
 //!
-//! Admission and the controllers must agree on them. Callers supply any randomness.
+//! The webhooks and the controllers must compute the same values. Callers supply any randomness.
 
 use sha1::{Digest, Sha1};
 
@@ -30,7 +30,7 @@ pub fn group_key(namespace: &str, leader_pod: &str) -> String {
     sha1_hex(&format!("{namespace}/{leader_pod}"))
 }
 
-/// Returns a new [group key](group_key) for a Hash group.
+/// Returns a random value for the `group-key` label of a group with `groupIdentity: Hash`.
 pub fn hash_group_key(namespace: &str, random: u128) -> String {
     sha1_hex(&format!(
         "{namespace}/{}",
@@ -43,13 +43,13 @@ pub fn short_key(group_key: &str) -> &str {
     group_key.get(..8).unwrap_or(group_key)
 }
 
-/// Returns the subgroup of a worker in a group of `size` pods.
+/// Returns the subgroup index of a worker in a group of `size` pods.
 ///
-/// If `subgroup_size` divides `size - 1` but not `size`, the leader is not counted. Returns `None`
-/// on overflow or division by zero.
+/// If `subgroup_size` divides `size - 1` but not `size`, the leader is an extra pod in subgroup 0.
+/// Returns `None` on overflow or division by zero.
 ///
-/// With a `subgroup_size` of 2, the workers of a group of 4 are in the subgroups 0, 1 and 1. Those
-/// of a group of 5 are in 0, 0, 1 and 1.
+/// For example, let `subgroup_size` be 2. In a group of 4, the workers are in the subgroups 0, 1
+/// and 1. In a group of 5, they are in 0, 0, 1 and 1.
 pub fn subgroup_index(size: i64, subgroup_size: i64, worker: i64) -> Option<i64> {
     worker
         .checked_sub(extra_leaders(size, subgroup_size)?)?
@@ -80,8 +80,8 @@ pub fn subgroup_key(group: &str, subgroup_index: &str) -> String {
     sha1_hex(&format!("{group}/{subgroup_index}"))
 }
 
-/// Encodes the lowest `length` base-27 digits of `random` as a *safe string*: one in the alphabet
-/// that Kubernetes uses for generated names.
+/// Encodes `random` as `length` characters of the alphabet that Kubernetes uses for generated
+/// names. Only the lowest base-27 digits are used.
 pub fn safe_string(random: u128, length: usize) -> String {
     let mut rest = random;
     let mut text = String::with_capacity(length);

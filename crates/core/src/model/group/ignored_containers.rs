@@ -1,4 +1,4 @@
-//! The containers whose readiness does not count for their group.
+//! The containers that may be unready without making their group unready.
 
 use std::collections::BTreeMap;
 
@@ -6,19 +6,19 @@ use lws_api::failure::{FailureAction, FailurePolicy};
 
 use crate::model::Pod;
 
-/// The *ignored* containers: those that a rule of `failurePolicy` ignores whatever their exit code.
+/// The containers that a `failurePolicy` rule with the action `Ignore` matches for any exit code.
+/// They may be unready without making their group unready.
 ///
-/// A rule with exit codes describes one way of exiting, and says nothing about a container that
-/// hangs.
+/// A rule with `onExitCodes` does not count, because it says nothing about a container that hangs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct IgnoredContainers {
-    /// For each container that a rule names, whether it is ignored.
+    /// Whether the container is ignored, for each container that a rule names.
     named: BTreeMap<String, bool>,
     includes_unnamed: bool,
 }
 
 impl IgnoredContainers {
-    /// Reads the rules of a policy. The first one that applies to a container decides.
+    /// Reads the rules of a `failurePolicy`. The first rule that applies to a container decides.
     pub fn of(policy: Option<&FailurePolicy>) -> Self {
         let mut ignored = Self::default();
         for rule in policy.iter().flat_map(|policy| &policy.rules) {
@@ -42,8 +42,9 @@ impl IgnoredContainers {
         !self.includes_unnamed && !self.named.values().any(|ignores| *ignores)
     }
 
-    /// Returns whether `pod` counts as ready for its group. A leader must really be ready, because
-    /// Kubernetes takes it out of its Services otherwise.
+    /// Returns whether `pod` counts as ready for its group. A worker may have unready ignored
+    /// containers. A leader must be `Ready`, because Kubernetes otherwise removes it from its
+    /// Services.
     pub fn is_ready(&self, pod: &Pod) -> bool {
         pod.is_running_and_ready() || (!pod.is_leader() && self.excuse(pod))
     }
@@ -53,10 +54,10 @@ impl IgnoredContainers {
         self.is_ready(pod) && !pod.meta.is_terminating()
     }
 
-    /// Returns whether only ignored containers keep `pod` from being ready.
+    /// Returns whether `pod` is unready only because of ignored containers.
     ///
-    /// Another container must be ready. A pod all of whose containers are ignored is one whose
-    /// server restarts in place, and it cannot serve meanwhile.
+    /// At least one container that is not ignored must be ready. If all containers are ignored, the
+    /// model server itself may be restarting, so the pod cannot serve.
     pub fn excuse(&self, pod: &Pod) -> bool {
         let Some(containers) = &pod.partial_readiness else {
             return false;

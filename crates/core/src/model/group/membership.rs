@@ -4,9 +4,9 @@
 //! pod that exists. A pod is therefore a member only if it also has a name that the StatefulSet or
 //! ReplicaSet would give it.
 //!
-//! These checks compare owners by kind and name and accept a pod without one, because restored pods
-//! and the remaining pods of a deleted workload have to be adopted or waited for. The controllers
-//! also follow the owner UIDs before they build or recreate a group.
+//! These checks compare owners by kind and name, and accept a pod without an owner. That lets lws
+//! adopt or wait for restored pods and the remaining pods of a deleted workload. The controllers
+//! also check owner UIDs before they build or recreate a group.
 
 use std::collections::BTreeMap;
 
@@ -38,7 +38,8 @@ pub fn retain_members<T>(lws: &Lws, pods: &mut Vec<T>, metadata: impl Fn(&T) -> 
         let Some(ordinal) = worker_ordinal(lws, &pod) else {
             return false;
         };
-        // A terminating worker may be left over from a larger group.
+        // Keep a terminating worker whatever its ordinal, because it may be left over from a larger
+        // group.
         if pod.is_terminating() {
             return true;
         }
@@ -108,7 +109,7 @@ pub(crate) fn worker_ordinal_of(leader: &Pod, pod: &Pod) -> Option<u32> {
         .filter(|ordinal| *ordinal > 0)
 }
 
-/// Returns whether `name` is that of the worker StatefulSet and the Service of the pod's group.
+/// Returns whether `name` is the name of the worker StatefulSet and the Service of the pod's group.
 pub(crate) fn is_group_name(name: &str, pod: &Meta) -> bool {
     suffix(pod.label(label::NAME), name) == Some(short_key(pod.label(label::GROUP_INDEX)))
 }

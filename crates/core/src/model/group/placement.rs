@@ -1,4 +1,4 @@
-//! Where a group stands with the scheduler.
+//! The scheduling state of a group.
 
 use std::sync::Arc;
 
@@ -8,39 +8,44 @@ use super::GroupView;
 use crate::model::numbers::count;
 use crate::model::{Lws, Pod, state};
 
-/// How far a group is on its way to its nodes. The first variant that applies is the one.
+/// The scheduling state of a group. If several variants apply, the first is used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Placement {
-    /// The leader is terminating, has exited or is [exhausted](Pod::is_exhausted), so the group
-    /// asks for no capacity.
+    /// The group needs no nodes. Its leader is terminating or has exited, or the group is
+    /// [exhausted](Pod::is_exhausted) (it may not restart again).
     Ended,
-    /// The leader [is gated](Pod::is_gated), and so has no workers.
+    /// The leader still has the [scheduling gate of lws](Pod::is_gated), so its workers have not
+    /// been created.
     Gated,
     /// All pods exist and have a node.
     Placed,
     /// The leader has a node, and `startupPolicy: LeaderReady` delays the workers.
     AwaitingLeader,
-    /// A pod has the scheduling gate of another program, such as Kueue, or the group waits for
-    /// Volcano. Such a queue chooses the next group itself.
+    /// The group waits in an external queue, which decides when it starts. Either a pod has the
+    /// scheduling gate of another program, such as Kueue, or Volcano has yet to schedule the group.
     Queued,
-    /// A pod has preempted others, which may take minutes to exit.
+    /// The scheduler has preempted other pods for a pod of this group. They may take minutes to
+    /// exit.
     Preempting,
-    /// A pod or its claim is missing while the set [exceeds a quota](Lws::exceeds_quota).
+    /// A pod or its ResourceClaim is missing, and the set reports [an exceeded
+    /// quota](Lws::exceeds_quota).
     OverQuota,
     /// The scheduler has found no node for a pod.
     Unschedulable,
-    /// Pods have yet to be created, or to be tried by the scheduler.
+    /// Some pods do not exist yet, or the scheduler has not tried them yet.
     Scheduling,
 }
 
 impl Placement {
-    /// Returns whether the group is leaving, or the scheduler has yet to see its pods.
+    /// Returns whether the group has ended or the scheduler has yet to try its pods. In both cases,
+    /// the group does not show whether the cluster has capacity for it.
     pub fn is_in_transit(self) -> bool {
         matches!(self, Self::Ended | Self::Gated | Self::Scheduling)
     }
 
-    /// Returns whether the group has all the nodes that it needs for now.
-    pub fn has_nodes(self) -> bool {
+    /// Returns whether the group is scheduled. If `startupPolicy` delays the workers, only the
+    /// leader needs a node.
+    pub fn is_scheduled(self) -> bool {
         matches!(self, Self::Placed | Self::AwaitingLeader)
     }
 }
@@ -50,7 +55,7 @@ impl Placement {
 pub struct Members {
     /// The leader, which may be terminating.
     pub leader: Arc<Pod>,
-    /// The workers of that leader.
+    /// The worker pods that belong to `leader`.
     pub workers: Vec<Arc<Pod>>,
 }
 
@@ -60,7 +65,7 @@ impl Members {
         std::iter::once(&*self.leader).chain(self.workers.iter().map(Arc::as_ref))
     }
 
-    /// Returns the placement of this group of `lws`.
+    /// Returns the scheduling state of this group, which belongs to `lws`.
     pub fn placement(&self, lws: &Lws) -> Placement {
         let view = GroupView::of_leader(&self.leader);
         let lacks_pods = self.lacks_pods();
@@ -88,32 +93,35 @@ impl Members {
         }
     }
 
-    /// Returns whether a worker does not exist.
+    /// Returns whether the group has fewer pods than its size.
     pub(crate) fn lacks_pods(&self) -> bool {
         self.leader.group_size() > Some(count(self.pods()))
     }
 
-    /// Returns whether Volcano decides when this unplaced group of `lws` gets its nodes.
+    /// Returns whether this unscheduled group is waiting for Volcano, which decides when it starts.
     fn waits_for_volcano(&self, lws: &Lws) -> bool {
         if self.leader.volcano_group().is_empty() {
             return false;
         }
-        // Volcano cannot place a pod that has no claim.
-        // Test: `volcano_gang_yields_the_quota_of_its_claims`.
+        // Volcano cannot schedule a pod whose ResourceClaim is missing, so the group is waiting for
+        // quota instead.
+        // Test: `volcano_gang_is_reclaimed_for_the_quota_of_its_claims`.
         if lws.exceeds_quota() && self.pods().any(Pod::lacks_claim) {
             return false;
         }
         if !self.lacks_pods() {
             return true;
         }
-        // If the workers follow their leader, Volcano admits the group as a whole, but then places
-        // the leader alone.
+        // The missing workers may be created only after the leader is scheduled or ready. Volcano
+        // then admits the whole PodGroup, but schedules the leader alone. So the group waits for
+        // Volcano only until it is admitted.
         let is_leader_first = state::exclusive_topology(&self.leader.meta).is_some()
             || GroupView::of_leader(&self.leader).waits_for_leader(lws.spec.startup_policy());
         is_leader_first && self.leader.is_held_by_volcano()
     }
 
-    /// Returns the time at which the last pod was bound, or `None` if one is missing or unbound.
+    /// Returns when the last pod of the group was bound to a node, or `None` if a pod is missing or
+    /// unscheduled.
     pub fn placed_at(&self) -> Option<Timestamp> {
         if count(self.pods().filter(|pod| pod.is_bound())) < self.leader.group_size()? {
             return None;
@@ -122,25 +130,26 @@ impl Members {
         self.pods().map(bound_at).max()
     }
 
-    /// Returns whether this group of `lws` is *partial*: it holds some of the nodes or of the quota
-    /// that it needs, and is refused the rest.
+    /// Returns whether the group is *partially scheduled*: some of its pods occupy nodes or quota,
+    /// and the cluster lacks capacity for the others.
     pub fn is_partially_scheduled(&self, lws: &Lws) -> bool {
         if self.placement(lws) == Placement::OverQuota {
             return !self.pods().all(Pod::lacks_claim);
         }
-        let is_refused = |pod: &Pod| {
+        let lacks_node = |pod: &Pod| {
             !pod.is_bound() && pod.is_unschedulable() && pod.unschedulable_since.is_some()
         };
-        self.pods().any(Pod::is_bound) && self.pods().any(is_refused)
+        self.pods().any(Pod::is_bound) && self.pods().any(lacks_node)
     }
 
-    /// Returns whether this group of `lws` is partial and may *yield*: be recreated so that others
-    /// can use what it holds.
+    /// Returns whether lws may delete this partially scheduled group, so that other groups can use
+    /// its nodes or quota.
     pub fn is_reclaimable(&self, lws: &Lws) -> bool {
         let can_help = match self.placement(lws) {
             Placement::OverQuota => true,
-            // The scheduler of a gang controls its placement, but not its use of a quota.
-            // Test: `gang_yields_only_for_quota`.
+            // A gang scheduler decides which nodes a gang gets, so leave that to it. It does not
+            // manage ResourceQuotas, so a gang can still be deleted to free quota.
+            // Test: `gang_is_reclaimed_only_for_quota`.
             Placement::Unschedulable => !self.is_gang(lws),
             _ => false,
         };
@@ -152,8 +161,12 @@ impl Members {
         lws.spec.scheduling.is_some() || self.pods().any(|pod| pod.gang().is_some())
     }
 
-    /// Returns whether a workload would recreate the group, no queue holds it, and it has not
-    /// failed. For a failed group, a yield would bypass `restartBackoff` and `maxGroupRestarts`.
+    /// Returns whether lws may recreate the group to free its nodes or quota. All of these must
+    /// hold:
+    /// - The leader has a controller that will recreate it.
+    /// - No pod is terminating or has exited, and no restart backoff is running. Recreating a
+    ///   failed group here would bypass `restartBackoff` and `maxGroupRestarts`.
+    /// - No pod has the scheduling gate of another program, such as Kueue.
     pub fn may_be_recreated_for_capacity(&self) -> bool {
         let is_leaving = |pod: &Pod| pod.meta.is_terminating() || pod.is_terminal();
         self.leader.meta.controller_ref.is_some()

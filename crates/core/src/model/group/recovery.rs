@@ -1,7 +1,8 @@
 //! How long a group that has become unready is given to recover.
 //!
-//! A busy engine can fail its probe for some seconds, whereas a new group loads for minutes. Until
-//! its time is up, a group is *newly unready*, and its unreadiness does not justify its removal.
+//! A busy model server can fail its probe for a few seconds, but a replacement takes minutes to
+//! load. So rollouts and evictions first treat an unready group as *newly unready*, and do not
+//! remove it for being unready.
 
 use std::sync::Arc;
 
@@ -10,13 +11,15 @@ use lws_api::failure::FailurePolicy;
 
 use crate::model::{Lws, Members, Pod, state};
 
-/// The time for which a pod must be unready or unschedulable before a rollout gives up old groups
-/// because of it.
+/// How long a pod must be unready or unschedulable before a rollout reacts by deleting old groups.
 // Test: `retirement_exceeds_max_unavailable_once_pods_are_unschedulable_for_a_minute`.
 pub const ROLLOUT_TOLERANCE: SignedDuration = SignedDuration::from_secs(60);
 
-/// Returns the time until which an eviction treats a group as newly unready. That lasts for
-/// `unreadyDeadlineSeconds`, but at most for its default, because drains have time limits.
+/// Returns the time until which evictions treat an unready group as likely to recover. Returns
+/// `None` if the group has never been ready.
+///
+/// The period is `unreadyDeadlineSeconds`, capped at that field's default because node drains have
+/// time limits.
 // Test: `newly_unready_group_is_kept_until_its_deadline`.
 pub fn eviction_deadline(lws: &Lws, group: &Members) -> Option<Timestamp> {
     if !state::was_ready(&group.leader.meta) {
@@ -30,10 +33,11 @@ pub fn eviction_deadline(lws: &Lws, group: &Members) -> Option<Timestamp> {
     since.checked_add(period).ok()
 }
 
-/// Returns the time until which a rollout treats a group as newly unready.
+/// Returns the time until which a rollout treats an unready group as likely to recover.
 ///
-/// A set without policies does not record whether a group was ready. So a group that has been
-/// unready since its first minute counts as still loading.
+/// Returns `None` if the group has been unready since its first minute, because it is probably
+/// still loading. This is a guess, since only sets with certain policies record whether a group was
+/// ever ready.
 // Test: `old_group_keeps_its_nodes_during_its_first_unready_minute`.
 pub fn rollout_deadline(leader: &Pod, workers: &[Arc<Pod>]) -> Option<Timestamp> {
     let since = last_ready(leader, workers)?;
@@ -43,8 +47,8 @@ pub fn rollout_deadline(leader: &Pod, workers: &[Arc<Pod>]) -> Option<Timestamp>
     since.checked_add(ROLLOUT_TOLERANCE).ok()
 }
 
-/// Returns the time since which the leader is not Ready, or else a worker. The leader comes first,
-/// because a worker can have been unready for hours due to an ignored container.
+/// Returns when the leader became unready or, if it is Ready, when the first worker did. The leader
+/// is checked first, because an ignored container can keep a worker unready for hours.
 fn last_ready(leader: &Pod, workers: &[Arc<Pod>]) -> Option<Timestamp> {
     if !leader.ready {
         return leader.ready_transition;

@@ -102,7 +102,7 @@ fn names_that_hold<const N: usize>(predicates: [(&str, bool); N]) -> Vec<&str> {
 }
 
 #[test]
-fn readiness_depends_on_who_asks() {
+fn readiness_predicates_differ_in_what_they_check() {
     let all = &["ready", "deployment", "serves", "all pods", "labels"];
     let cases: &[Case<&[&str]>] = &[
         ("unchanged", |_| {}, all),

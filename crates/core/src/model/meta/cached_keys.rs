@@ -13,7 +13,8 @@ pub(crate) fn is_cached_key(key: &str) -> bool {
         || key == label::CONTROLLER_REVISION_HASH
 }
 
-/// Frequent keys and kinds, which are shared instead of allocated for every object.
+/// Frequent label keys, annotation keys and kinds. Cached objects share these strings to save
+/// memory.
 pub(crate) const INTERNED: &[&str] = &[
     label::NAME,
     label::WORKER_INDEX,

@@ -1,4 +1,4 @@
-//! Tells the ownerless objects of the controllers from similar ones of other tools.
+//! Decides whether lws or another tool created an object that has no owner reference.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use lws_api::names::{FIELD_MANAGER, annotation};
@@ -11,17 +11,19 @@ const RESTORE_PREFIX: &str = "velero.io/";
 
 /// The program that created an object, as far as its metadata shows.
 ///
-/// A chart can create a Service, a PodDisruptionBudget or a scaler with the name and labels that
-/// the controllers would give it. Adopting it would delete it with the set. The names of other
-/// children contain a hash, or those children inherit the labels of their set, so the creator is
-/// not checked for them.
+/// A Helm chart can create a Service, PodDisruptionBudget or scaler with the name and labels that
+/// lws would use. lws must not adopt that object, or it would be deleted with the set. Other kinds
+/// need no such check, because their names contain a hash or they inherit the set's labels.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Creator {
-    /// `managedFields` names this controller or upstream's, which use the same field manager.
+    /// lws or the upstream controller created the object: `managedFields` has the field manager
+    /// that both use.
     Controller,
-    /// A deployment tool tracks the object, or it has a label that the controllers never set.
+    /// Another tool created the object: a deployment tool tracks it, or it has a label that lws
+    /// never sets.
     OtherTool,
-    /// Neither, as after a restore from a backup that lacks `managedFields`.
+    /// The metadata shows no creator, for example after a restore from a backup without
+    /// `managedFields`.
     #[default]
     Unknown,
 }
@@ -50,8 +52,8 @@ impl Creator {
     }
 }
 
-/// Returns whether an annotation shows that `kubectl apply` restored the output of `kubectl get`.
-/// Unlike a manifest, that has a creation time.
+/// Returns whether an annotation shows that the object was restored by applying the output of
+/// `kubectl get`. Unlike a normal manifest, that output has a `creationTimestamp`.
 fn is_applied_backup(key: &str, value: &str) -> bool {
     key == annotation::LAST_APPLIED && value.contains(r#""creationTimestamp":""#)
 }

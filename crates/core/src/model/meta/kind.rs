@@ -5,11 +5,11 @@
 pub enum Kind {
     /// A set of groups, created by a user or by a DisaggregatedSet.
     LeaderWorkerSet,
-    /// The leaders with `groupIdentity: Ordinal`, or the workers of one group.
+    /// Runs the leader pods with `groupIdentity: Ordinal`, or the worker pods of one group.
     StatefulSet,
-    /// The leaders with `groupIdentity: Hash`.
+    /// Runs the leader pods with `groupIdentity: Hash`.
     Deployment,
-    /// The leaders of one pod template of a Deployment.
+    /// Runs the leader pods of one revision of the Deployment.
     ReplicaSet,
     /// A stored template of a LeaderWorkerSet or DisaggregatedSet.
     ControllerRevision,
@@ -17,13 +17,13 @@ pub enum Kind {
     Service,
     /// A leader or a worker.
     Pod,
-    /// A claim that a StatefulSet created from `volumeClaimTemplates`.
+    /// A volume claim that a StatefulSet created from `volumeClaimTemplates`.
     PersistentVolumeClaim,
     /// The only cluster-scoped kind. It is read, but never written.
     Node,
     /// A set of roles that are rolled out together.
     DisaggregatedSet,
-    /// The scale target of an externally scaled role or sub-role.
+    /// The object through which an autoscaler resizes a role or sub-role of a DisaggregatedSet.
     #[strum(serialize = "DisaggregatedSetRoleScaler")]
     RoleScaler,
     /// The PodGroup templates of native gang scheduling (`scheduling.k8s.io`).
@@ -35,7 +35,7 @@ pub enum Kind {
     VolcanoPodGroup,
     /// The budget that enforces a `disruptionPolicy`.
     PodDisruptionBudget,
-    /// The pods that share GPU memory across nodes (`resource.nvidia.com`).
+    /// A set of pods that share GPU memory across nodes (`resource.nvidia.com`).
     ComputeDomain,
 }
 

@@ -7,12 +7,13 @@ use crate::model::{Kind, Meta, ObjectKey};
 pub struct Target {
     /// The kind, which selects the API path.
     pub kind: Kind,
-    /// The namespace and name. They identify whichever object has that name at the time.
+    /// The namespace and name. There is no UID, so the target can also be a later object of that
+    /// name.
     pub key: ObjectKey,
 }
 
 impl Target {
-    /// Refers to the object of this kind with this namespace and name.
+    /// Creates a reference to the object with this kind, namespace and name.
     pub fn new(kind: Kind, key: ObjectKey) -> Self {
         Self { kind, key }
     }

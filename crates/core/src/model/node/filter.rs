@@ -9,24 +9,27 @@ use serde_json::Value;
 
 use crate::model::{Node, NodeTaint, is_positive};
 
-/// The size of the largest constraint that is read, because each is compared with every node.
+/// The size limit, in bytes, for a node selector, affinity or list of tolerations. Larger ones are
+/// ignored, because each is compared with every node.
 pub(crate) const MAX_CONSTRAINT_BYTES: usize = 16 << 10;
 const REQUIRED_TERMS: &str =
     "/nodeAffinity/requiredDuringSchedulingIgnoredDuringExecution/nodeSelectorTerms";
 
-/// The scheduler's filters that depend on neither other pods nor volumes.
+/// The scheduling constraints of a pod template that depend only on the node, and not on other pods
+/// or volumes.
 pub(crate) struct NodeFilter<'a> {
     node_name: String,
     selector: BTreeMap<String, String>,
     terms: Vec<NodeSelectorTerm>,
     tolerations: Vec<Toleration>,
-    /// Taints that pods of the template run under. Admission plugins and queues add tolerations.
+    /// The taints of the nodes on which pods of this template already run. They count as tolerated,
+    /// because admission plugins and queues add tolerations that the template lacks.
     accepted_taints: BTreeSet<&'a NodeTaint>,
     resources: BTreeSet<&'a str>,
 }
 
 impl<'a> NodeFilter<'a> {
-    /// Reads the constraints of a template, some of whose pods are bound to the nodes in `used`.
+    /// Reads the constraints of a template. `used` are the nodes on which its pods already run.
     pub(crate) fn new(template: &PodTemplate, used: &[&'a Node]) -> Self {
         let containers = [template.containers(), template.init_containers()].concat();
         let is_requested = |resource: &str| {
@@ -39,7 +42,8 @@ impl<'a> NodeFilter<'a> {
         let mut resources: BTreeSet<&str> = BTreeSet::new();
         for &node in used {
             accepted_taints.extend(node.taints.iter());
-            // A resource that a DRA driver provides appears on no node, and must rule none out.
+            // Require only the extended resources that these nodes advertise. A resource from a DRA
+            // driver appears on no node, so requiring it would exclude every node.
             resources.extend(node.extended_resources.iter());
         }
         resources.retain(|&resource| is_requested(resource));
@@ -54,8 +58,8 @@ impl<'a> NodeFilter<'a> {
         }
     }
 
-    /// Tolerates the taints that are named after these extended resources, as the admission plugin
-    /// ExtendedResourceToleration makes a pod that requests them do.
+    /// Adds tolerations for the taints that are named after these extended resources. The admission
+    /// plugin ExtendedResourceToleration does the same for a pod that requests them.
     pub(crate) fn requesting(mut self, resources: &BTreeSet<String>) -> Self {
         self.tolerations
             .extend(resources.iter().map(|name| Toleration {
@@ -67,7 +71,8 @@ impl<'a> NodeFilter<'a> {
         self
     }
 
-    /// Returns whether a pod could run on `node`, if that were ready and had room.
+    /// Returns whether a pod could run on `node`, assuming that the node is ready and has free
+    /// capacity.
     pub(crate) fn accepts(&self, node: &Node) -> bool {
         let has_label =
             |(key, value): (&String, &String)| node.meta.labels.get(key) == Some(value.as_str());
@@ -84,7 +89,7 @@ impl<'a> NodeFilter<'a> {
     }
 }
 
-/// Decodes a field of a template. One that is malformed or too large counts as absent.
+/// Decodes a field of a pod template. A malformed or oversized field counts as absent.
 fn constraint<T: DeserializeOwned + Default>(field: Option<Value>) -> T {
     match field {
         Some(field) if field.to_string().len() <= MAX_CONSTRAINT_BYTES => {

@@ -6,8 +6,8 @@ use serde_json::json;
 
 use crate::model::{Quantity, wire};
 
-/// Accelerators whose resource name does not end in `/gpu`. Extended resources also describe other
-/// devices, such as network adapters, so an unknown one is not counted.
+/// The known accelerators whose resource name does not end in `/gpu`. Unknown extended resources
+/// are not counted, because they may be other devices, such as network adapters.
 const OTHER_RESOURCES: [&str; 6] = [
     TPU_RESOURCE,
     "aws.amazon.com/neuron",
@@ -37,7 +37,8 @@ pub(crate) fn count(spec: &wire::PodSpec) -> u32 {
         .max(init_peak)
 }
 
-/// Reads the limits, because Kubernetes requires one for every extended resource.
+/// Counts the accelerators of a container. It reads the limits, because Kubernetes requires a limit
+/// for every extended resource.
 fn of_container(container: &wire::Container) -> u32 {
     let Some(resources) = &container.resources else {
         return 0;

@@ -2,20 +2,20 @@
 
 use crate::model::wire;
 
-/// Texts of the kubelet are truncated to this many characters, to bound the cache's memory.
+/// The kubelet's messages are truncated to this many characters, to bound the cache's memory.
 const MAX_CHARS: usize = 256;
 
-/// The fault of a container. A kubelet reports several reasons for one fault, such as
-/// `ErrImagePull` and `ImagePullBackOff`, and its messages differ with each attempt.
+/// Why a container does not run. The value stays the same across retries, although the kubelet
+/// alternates between reasons such as `ErrImagePull` and `ImagePullBackOff`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ContainerFault {
-    /// The kubelet cannot get this image.
+    /// The kubelet cannot pull the image with this name.
     Image(Box<str>),
-    /// A Secret, ConfigMap or setting is missing or invalid, as this message says.
+    /// A Secret, ConfigMap or setting is missing or invalid. The value is the kubelet's message.
     Config(Box<str>),
     /// The container cannot be created, or its process cannot be started.
     Start,
-    /// The process keeps exiting, last with this code.
+    /// The process keeps exiting. The value is its last exit code.
     Crash(Option<i32>),
 }
 
@@ -24,7 +24,7 @@ pub enum ContainerFault {
 pub struct BlockedContainer {
     /// The name of the container.
     pub name: Box<str>,
-    /// Its fault.
+    /// Why the container does not run.
     pub fault: ContainerFault,
     /// The kubelet's reason, such as `ImagePullBackOff` or `OOMKilled`.
     pub reason: Box<str>,
@@ -33,7 +33,7 @@ pub struct BlockedContainer {
 }
 
 impl BlockedContainer {
-    /// Returns the first blocked container of a pod, in the order in which they start.
+    /// Returns the first container that cannot start or keeps crashing. Init containers come first.
     pub(crate) fn first(status: &wire::PodStatus) -> Option<Box<Self>> {
         let init = status.init_container_statuses.iter().flatten();
         let mut containers = init.chain(status.container_statuses.iter().flatten());
@@ -51,7 +51,8 @@ impl BlockedContainer {
         let mut exit = state.terminated.as_ref().filter(|it| it.exit_code != 0);
         if let Some(waiting) = &state.waiting {
             let (reason, message) = (waiting.reason.as_deref()?, waiting.message.as_deref());
-            // While the kubelet delays a restart, the last termination has the cause.
+            // `CrashLoopBackOff` does not say why the container exited, so read its last
+            // termination.
             if reason == "CrashLoopBackOff" {
                 exit = container
                     .last_state
@@ -74,7 +75,7 @@ impl BlockedContainer {
         let exit = exit?;
         let fault = match exit.reason.as_deref() {
             Some("StartError" | "ContainerCannotRun") => ContainerFault::Start,
-            // One crash is no loop.
+            // A single crash is not a crash loop, so do not report it.
             _ if container.restart_count == 0 && state.waiting.is_none() => return None,
             _ => ContainerFault::Crash(Some(exit.exit_code)),
         };

@@ -6,21 +6,21 @@ use lws_api::names::{COMPUTE_DOMAIN_CLAIM, env};
 
 use crate::model::{ContainerFault, Pod, wire};
 
-/// Starts the description of an unschedulable pod.
+/// The start of the message that describes an unschedulable pod.
 pub const SCHEDULER_REPORT: &str = "The scheduler reports for pod ";
-/// The most ResourceClaims of a pod that are named.
+/// The maximum number of a pod's ResourceClaims that a message names.
 const MAX_NAMED_CLAIMS: usize = 3;
 
-/// The reason that a pod is not ready. It is equal for repeated attempts, and for pods that need
-/// the same remedy, so that each cause is reported once.
+/// Why a pod is not ready. The value stays the same across retries, and is equal for pods with the
+/// same problem, so that each cause is reported once.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Cause {
     /// Another program, such as Kueue, has yet to remove this scheduling gate.
     Gate(Box<str>),
     /// The scheduler waits for a ResourceClaim.
     Claim(AwaitedClaim),
-    /// The scheduler has found no node, for
-    /// [these reasons](crate::model::SchedulerReport::reasons).
+    /// The scheduler has found no node. The value has [its
+    /// reasons](crate::model::SchedulerReport::reasons).
     Unschedulable(Box<str>),
     /// The pod has a node, but [no sandbox](Pod::lacks_sandbox).
     NoSandbox,
@@ -33,7 +33,8 @@ pub enum Cause {
 }
 
 impl Cause {
-    /// Returns the cause at the earliest stage of the pod's start, if its status shows one.
+    /// Returns why the pod is not ready, if its status shows a cause. If there are several, returns
+    /// the one that occurs first while a pod starts.
     pub fn of(pod: &Pod) -> Option<Self> {
         if let Some(gate) = pod.foreign_gate() {
             Some(Self::Gate(gate.into()))
@@ -116,21 +117,23 @@ impl Cause {
     }
 }
 
-/// A ResourceClaim that an unscheduled pod may lack. kube-scheduler does not try such a pod, and
-/// reports nothing in its status. Claims are not cached, so this is all that is known.
+/// A ResourceClaim that an unscheduled pod may be waiting for. kube-scheduler skips a pod whose
+/// claim is missing, and reports nothing in the pod's status. lws does not cache claims, so it
+/// infers this from the pod.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum AwaitedClaim {
     /// Kubernetes has not created the claim from the template of this ComputeDomain.
     Domain(Box<str>),
     /// Kubernetes has not created the claim from this ResourceClaimTemplate.
     Template(Box<str>),
-    /// The pod names these claims, and no scheduler has reported on it.
+    /// The pod refers to the claims with these names. No scheduler has reported on the pod, so they
+    /// may not exist.
     Named(Box<str>),
 }
 
 impl AwaitedClaim {
-    /// Returns what a pod without a node or a scheduling gate waits for. `was_tried` says whether a
-    /// scheduler has reported on it.
+    /// Returns the claim that the pod may be waiting for, or `None` if the pod has a node or a
+    /// scheduling gate. `was_tried` says whether a scheduler has reported on the pod.
     pub(crate) fn of(
         spec: &wire::PodSpec,
         status: &wire::PodStatus,

@@ -8,24 +8,24 @@ use lws_api::names::GROUP_READY;
 
 /// The condition that Kubernetes sets before it removes a pod.
 pub(crate) const DISRUPTION_TARGET: &str = "DisruptionTarget";
-/// The condition that Kueue sets instead.
+/// The condition that Kueue sets before it removes a pod.
 pub(crate) const TERMINATION_TARGET: &str = "TerminationTarget";
-/// Kueue's reason for a group that has not become ready in time. That is a failed start, and all
-/// its other reasons are disruptions.
+/// The reason with which Kueue evicts a group that has not become ready in time. lws counts it as a
+/// failed start, and all other reasons of Kueue as disruptions.
 // Test: `only_a_timeout_of_kueue_is_no_disruption`.
 pub(crate) const KUEUE_TIMEOUT: &str = "WorkloadEvictedDueToPodsReadyTimeout";
 
 /// The reason of the `DisruptionTarget` condition that the Eviction API sets.
 pub(crate) const EVICTED: &str = "EvictionByEvictionAPI";
 
-/// Returns whether `reason` is that of a *voluntary* disruption: an eviction or a preemption by
-/// Kubernetes or Kueue, which the pod has not caused.
+/// Returns whether `reason` means a *voluntary* disruption: an eviction or preemption by Kubernetes
+/// or Kueue, which the pod did not cause.
 pub(crate) fn is_voluntary_disruption(reason: &str) -> bool {
     [EVICTED, "PreemptionByScheduler"].contains(&reason)
         || (reason.starts_with("Workload") && reason != KUEUE_TIMEOUT)
 }
 
-/// Types that most pods have. They are stored without an allocation.
+/// The condition types that most pods have. They are stored without an allocation.
 const COMMON: [&str; 6] = [
     "PodScheduled",
     "PodReadyToStartContainers",
@@ -108,7 +108,7 @@ impl PodConditions {
         self.is_disrupted
     }
 
-    /// Returns when the pod became [such a target](Self::is_disrupted).
+    /// Returns when the pod became the target of an eviction, a preemption or a node shutdown.
     pub fn disrupted_at(&self) -> Option<Timestamp> {
         timestamp(self.disrupted)
     }
@@ -118,7 +118,7 @@ impl PodConditions {
         timestamp(self.scheduled)
     }
 
-    /// Returns since when `ContainersReady` has been reported and not True.
+    /// Returns the transition time of `ContainersReady`, if the condition is present and not True.
     pub fn containers_unready_since(&self) -> Option<Timestamp> {
         timestamp(self.containers_unready)
     }

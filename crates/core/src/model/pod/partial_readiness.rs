@@ -4,17 +4,18 @@ use std::collections::BTreeSet;
 
 use crate::model::{CompactList, wire};
 
-/// The names of the containers of a pod in which some are ready and others are not.
+/// The names of the ready and the unready containers of a pod that has both.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartialReadiness {
-    /// Regular containers only, because a sidecar cannot serve by itself.
+    /// The ready regular containers. Sidecars are left out, because a sidecar alone cannot serve.
     pub(crate) ready: CompactList,
-    /// Regular containers and sidecars.
+    /// The unready regular containers and sidecars.
     pub(crate) unready: CompactList,
 }
 
 impl PartialReadiness {
-    /// Returns `None` if all containers are ready, or no regular one is.
+    /// Sorts the containers by readiness. Returns `None` if all are ready, or if no regular
+    /// container is.
     pub(crate) fn new(spec: &wire::PodSpec, status: &wire::PodStatus) -> Option<Box<Self>> {
         let sidecars: BTreeSet<&str> = spec
             .init_containers

@@ -1,21 +1,22 @@
-//! Reads the message of a pod's `PodScheduled` condition, which is the only place where a scheduler
-//! says why it has not placed the pod. No other module knows the wording.
+//! Parses the message of a pod's `PodScheduled` condition, which is the only place where a
+//! scheduler says why it found no node. No other module depends on the wording.
 
 use std::collections::BTreeSet;
 
 /// The reasons are truncated to this many characters, to bound the cache's memory.
 const MAX_REASONS_CHARS: usize = 500;
-/// Volcano's message for a PodGroup for which it has not looked for nodes.
+/// The message with which Volcano reports that it has not yet looked for nodes for a PodGroup.
 const NOT_ADMITTED: &str = "pod group is not ready";
 
-/// A scheduler's report about a pod. It omits the counts, so it does not change when nodes are
-/// added or removed.
+/// Why a scheduler found no node for a pod. Node counts are omitted, so the report does not change
+/// when nodes are added or removed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SchedulerReport {
-    /// Why the nodes that came closest do not fit, as in `Insufficient cpu, Insufficient memory`.
+    /// Why the most suitable nodes cannot run the pod, as in
+    /// `Insufficient cpu, Insufficient memory`.
     pub reasons: Box<str>,
-    /// The scheduler has tried the nodes for this pod. The other pods of a gang that does not fit
-    /// only refer to their gang, as in `parent pod group is unschedulable`.
+    /// Whether the scheduler tried the nodes for this pod. If a gang does not fit, its other pods
+    /// get only a message such as `parent pod group is unschedulable`.
     pub is_about_nodes: bool,
     pub(crate) mentions_volume: bool,
     pub(crate) mentions_other_pods: bool,
@@ -51,11 +52,11 @@ impl SchedulerReport {
 /// How close a node came to running the pod.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Fit {
-    /// It is cordoned, or is joining or leaving the cluster.
+    /// The node is cordoned, or is joining or leaving the cluster.
     OutOfService,
-    /// Its labels or taints exclude the pod.
+    /// The node's labels or taints exclude the pod.
     Excluded,
-    /// The pod may use it, but something is lacking.
+    /// The pod may use the node, but the node lacks something, such as free GPUs.
     Eligible,
 }
 
@@ -70,10 +71,10 @@ fn fit(reason: &str) -> Fit {
     }
 }
 
-/// Returns the reasons of the nodes that came closest. They are sorted, because the scheduler
-/// orders them by their counts.
+/// Returns the scheduler's reasons for the nodes that came closest to running the pod. They are
+/// sorted by text, because the scheduler's order changes with the node counts.
 fn closest_reasons(list: &str) -> String {
-    // The sentences after the first are about preemption.
+    // Keep only the first sentence. The others are about preemption.
     let (list, _) = list.split_once(". ").unwrap_or((list, ""));
     let mut reasons: BTreeSet<String> = list.split(", ").map(without_counts).collect();
     let closest = reasons.iter().map(|reason| fit(reason)).max();

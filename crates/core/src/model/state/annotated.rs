@@ -1,4 +1,4 @@
-//! Access to annotations, whichever form an object has.
+//! Reads annotations from any representation of an object.
 
 use std::collections::BTreeMap;
 
@@ -6,8 +6,8 @@ use serde_json::Value;
 
 use crate::model::{CompactMap, Meta};
 
-/// An object or template that has annotations. It lets the controllers, the webhook and the plugin
-/// share the readers, although each holds pods in another form.
+/// An object or template that has annotations. The controllers, the webhooks and the kubectl plugin
+/// each represent pods differently. This trait lets them share the code that reads annotations.
 pub trait Annotated {
     /// Returns the value of an annotation, which may be empty, or `None` if it is not set.
     fn get_annotation(&self, key: &str) -> Option<&str>;
@@ -25,7 +25,7 @@ impl Annotated for CompactMap {
     }
 }
 
-/// An object, template or role as JSON.
+/// Reads the annotations of an object, template or role in JSON form.
 impl Annotated for Value {
     fn get_annotation(&self, key: &str) -> Option<&str> {
         self.pointer("/metadata/annotations")?.get(key)?.as_str()

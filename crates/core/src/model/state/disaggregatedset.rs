@@ -1,4 +1,4 @@
-//! The state on a DisaggregatedSet, its children and its ControllerRevisions.
+//! The annotations on a DisaggregatedSet, its child LeaderWorkerSets and its ControllerRevisions.
 
 use std::collections::BTreeMap;
 
@@ -9,8 +9,8 @@ use serde_json::json;
 use super::Annotation;
 use crate::model::Meta;
 
-/// Returns the desired replicas of a child's role while the child's revision was the current one.
-/// A rollout lowers the child's `spec.replicas`, but not this number.
+/// Returns how many groups a DisaggregatedSet's child LeaderWorkerSet was meant to have while its
+/// revision was the newest. A rollout lowers the child's `spec.replicas`, but not this number.
 ///
 /// Like `spec.replicas`, a valid value is a non-negative 32-bit signed integer.
 pub fn initial_replicas(child: &Meta) -> Option<u32> {
@@ -19,35 +19,39 @@ pub fn initial_replicas(child: &Meta) -> Option<u32> {
     u32::try_from(replicas).ok()
 }
 
-/// Encodes [`initial_replicas`].
+/// Encodes the `initial-replicas` annotation: a child's number of groups outside a rollout.
 pub fn encode_initial_replicas(replicas: u64) -> Annotation {
     (ds_annotation::INITIAL_REPLICAS, replicas.to_string())
 }
 
-/// Returns the hash of the roles that a child or ControllerRevision was created or adopted for.
+/// Returns the hash of the DisaggregatedSet's roles that a child LeaderWorkerSet or
+/// ControllerRevision represents.
 pub fn content_hash(object: &Meta) -> Option<&str> {
     object.annotations.get(ds_annotation::CONTENT_HASH)
 }
 
-/// Encodes [`content_hash`].
+/// Encodes the hash of a DisaggregatedSet's roles as an annotation.
 pub fn encode_content_hash(hash: &str) -> Annotation {
     (ds_annotation::CONTENT_HASH, hash.to_owned())
 }
 
-/// Returns the creation time of a child, or for a copy that of its original. Revisions are ordered
-/// by it, so a late copy of an old revision must not make the target look like a rollback.
+/// Returns the creation time of a child LeaderWorkerSet. For a child that was copied from another
+/// slice, returns that of the original.
+///
+/// Revisions are ordered by this time. If a recent copy of an old revision counted as new, the
+/// rollout would be mistaken for a rollback.
 pub fn original_created(child: &Meta) -> Option<Timestamp> {
     let value = child.annotation(ds_annotation::ORIGINAL_CREATED);
     value.parse().ok().or(child.creation_timestamp)
 }
 
-/// Encodes [`original_created`].
+/// Encodes the creation time of the original as an annotation for a copied LeaderWorkerSet.
 pub fn encode_original_created(time: Timestamp) -> Annotation {
     (ds_annotation::ORIGINAL_CREATED, time.to_string())
 }
 
-/// Returns the last `maxUnavailable`, in groups, by `role` or `role/subRole`. Malformed JSON has no
-/// entries, and negative values are left out.
+/// Returns the last recorded `maxUnavailable` of each `role` or `role/subRole`, in groups. Negative
+/// values are left out, and malformed JSON gives an empty map.
 pub fn max_unavailable(ds: &Meta) -> BTreeMap<String, u64> {
     let value = ds.annotation(ds_annotation::MAX_UNAVAILABLE);
     let entries: BTreeMap<String, i32> = serde_json::from_str(value).unwrap_or_default();
@@ -57,20 +61,20 @@ pub fn max_unavailable(ds: &Meta) -> BTreeMap<String, u64> {
         .collect()
 }
 
-/// Encodes [`max_unavailable`] as a JSON object.
+/// Encodes the `maxUnavailable` of each role as an annotation with a JSON object.
 pub fn encode_max_unavailable(by_role: &BTreeMap<String, u64>) -> Annotation {
     (ds_annotation::MAX_UNAVAILABLE, json!(by_role).to_string())
 }
 
-/// Returns whether a DisaggregatedSet names a version of the revision hash. Any value counts,
-/// because only one version has a name.
+/// Returns whether a DisaggregatedSet has the `revision-hash-version` annotation. The value is not
+/// checked, because only one hash version writes the annotation.
 pub fn has_hash_version(ds: &Meta) -> bool {
     ds.annotations
         .get(ds_annotation::REVISION_HASH_VERSION)
         .is_some()
 }
 
-/// Encodes [`has_hash_version`] as the current version.
+/// Encodes the `revision-hash-version` annotation with the current version.
 pub fn encode_hash_version() -> Annotation {
     (ds_annotation::REVISION_HASH_VERSION, "v2".to_owned())
 }
@@ -80,7 +84,7 @@ pub fn is_ds_paused(ds: &Meta) -> bool {
     ds.annotation(ds_annotation::PAUSED) == "true"
 }
 
-/// Encodes [`is_ds_paused`].
+/// Encodes the annotation that pauses the rollouts of a DisaggregatedSet.
 pub fn encode_ds_paused() -> Annotation {
     (ds_annotation::PAUSED, "true".to_owned())
 }

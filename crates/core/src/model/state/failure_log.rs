@@ -1,4 +1,5 @@
-//! `status.nodeFailures` of a set. The module `faulty_nodes` has the rule that reads it.
+//! Reads `status.nodeFailures` of a set. The module `faulty_nodes` decides from it which nodes to
+//! avoid.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,26 +9,27 @@ use lws_api::names::label;
 use super::recent_failures::truncate;
 use crate::model::{Ds, Kind, Lws, Phase, Pod, Target, Uid};
 
-/// The failures that count against nodes under `capacityPolicy.avoidNodes`.
+/// The recent pod failures from which `capacityPolicy.avoidNodes` decides which nodes to avoid.
 ///
-/// Its *keeper* is the object whose status stores it: a LeaderWorkerSet, or else its
-/// DisaggregatedSet, so that all roles and revisions share one log.
+/// The *keeper* is the object whose status stores the log. It is the LeaderWorkerSet, or its
+/// DisaggregatedSet if it has one, so that all roles and revisions share one log.
 #[derive(Clone, Debug, PartialEq)]
 pub struct FailureLog {
-    /// The kind and name of the keeper.
+    /// The kind and name of the set whose status stores the log.
     pub keeper: Target,
-    /// The UID of the keeper.
+    /// The UID of the set whose status stores the log.
     pub uid: Uid,
-    /// The settings of the keeper, or those of each of its roles that has any.
+    /// The `avoidNodes` settings of the LeaderWorkerSet, or of each role of the DisaggregatedSet
+    /// that has them.
     pub policies: Vec<AvoidNodes>,
-    /// The failures by pod UID. One without a time has just happened, and is not stored yet.
+    /// The failures by pod UID. A failure without a time has just happened, and is not stored yet.
     pub failures: BTreeMap<String, NodeFailure>,
-    /// `status.avoidedNodes`, which only reports what follows from the failures.
+    /// `status.avoidedNodes`, which is derived from the failures and only informs users.
     pub reported: Vec<String>,
 }
 
 impl FailureLog {
-    /// Reads the log that a LeaderWorkerSet keeps.
+    /// Reads the log from the status of a LeaderWorkerSet.
     pub fn of_lws(lws: &Lws) -> Self {
         Self {
             keeper: Target::of(Kind::LeaderWorkerSet, &lws.meta),
@@ -38,7 +40,7 @@ impl FailureLog {
         }
     }
 
-    /// Reads the log that a DisaggregatedSet keeps.
+    /// Reads the log from the status of a DisaggregatedSet.
     pub fn of_ds(ds: &Ds) -> Self {
         let roles = ds.spec.roles.iter();
         Self {
@@ -52,13 +54,14 @@ impl FailureLog {
         }
     }
 
-    /// Returns whether the log has no failure and reports no node.
+    /// Returns whether both `status.nodeFailures` and `status.avoidedNodes` are empty.
     pub fn is_empty(&self) -> bool {
         self.failures.is_empty() && self.reported.is_empty()
     }
 }
 
-/// Describes a failed start of `pod` that counts only against its node, and is not stored yet.
+/// Builds an entry of `status.nodeFailures` for a pod that failed to start. Only the pod's own node
+/// is blamed.
 pub(crate) fn failed_start_of(pod: &Pod, lws: &Lws, reason: &str) -> NodeFailure {
     let revision = Some(pod.meta.label(label::REVISION)).filter(|it| !lws.was_ever_available(it));
     NodeFailure {
@@ -71,8 +74,9 @@ pub(crate) fn failed_start_of(pod: &Pod, lws: &Lws, reason: &str) -> NodeFailure
     }
 }
 
-/// Describes a failed start that showed in `failed`, and that the node of any of the `pods` can
-/// have caused. A very large group keeps the node of `failed`, and as many others as fit.
+/// Builds an entry of `status.nodeFailures` for the failed start of `failed`, which the node of any
+/// of the `pods` may have caused. The entry lists the node of `failed`, and other nodes up to a
+/// limit.
 pub(crate) fn failed_start_among(
     pods: &[&Pod],
     failed: &Pod,
@@ -92,23 +96,29 @@ pub(crate) fn failed_start_among(
     }
 }
 
-/// Describes a deadline that the `pods` of a group have missed. It counts against the nodes of
-/// those that have not started, if others have, and against all nodes if every pod runs. If none
-/// has started, the cause is rather an image or a volume.
+/// Builds an entry of `status.nodeFailures` for a group that has missed a deadline. The blamed
+/// nodes depend on which `pods` are Pending:
+/// - If some are, blames their nodes.
+/// - If none is, blames all nodes of the group.
+/// - If all of several pods are, returns `None`, because an image or a volume is the likelier
+///   cause.
+///
+/// Also returns `None` if a pod is unscheduled.
 // Test: `missed_deadline_counts_against_the_nodes_that_can_have_caused_it`.
 pub(crate) fn missed_deadline(
     pods: &[&Pod],
-    late: &Pod,
+    unready: &Pod,
     lws: &Lws,
     reason: &str,
 ) -> Option<NodeFailure> {
     let pending = Vec::from_iter(pods.iter().copied().filter(|it| it.phase == Phase::Pending));
     match pending[..] {
         _ if !pods.iter().all(|pod| pod.is_bound()) => None,
-        [] => Some(failed_start_among(pods, late, lws, reason)),
+        [] => Some(failed_start_among(pods, unready, lws, reason)),
         [_, _, ..] if pending.len() == pods.len() => None,
-        // Without a peer that has started, or with an error of its own, the pod may just have a bad
-        // template. Test: `pod_that_cannot_pull_its_image_makes_its_node_only_a_suspect`.
+        // Blame this node for certain only if the other pods have started and this pod reports no
+        // container error. Otherwise the template may be at fault.
+        // Test: `image_pull_failure_counts_against_its_node_without_singling_it_out`.
         [only] if pods.len() > 1 && only.blocked_container.is_none() => {
             Some(failed_start_of(only, lws, reason))
         }

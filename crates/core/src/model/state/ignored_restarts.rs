@@ -5,11 +5,12 @@ use lws_api::names::annotation;
 use super::{Annotation, UidBinding};
 use crate::model::{Meta, Pod, Restart};
 
-/// The container restarts of a pod that matched an `Ignore` rule of the `failurePolicy`, and the
-/// retries of its init containers before the group started under `RecreateGroupAfterStart`.
+/// The container restarts of a pod that do not make its group fail. They either matched an `Ignore`
+/// rule of `failurePolicy`, or are retries of init containers before the group started under
+/// `RecreateGroupAfterStart`.
 ///
-/// The format is `<pod UID>,<container>=<restart count>,...`. A pod that is restored from a backup
-/// counts from 0 again, so the list has a [`UidBinding`].
+/// The format is `<pod UID>,<container>=<restart count>,...`. The [UID](UidBinding) is included
+/// because a pod that is restored from a backup counts its restarts from 0 again.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct IgnoredRestarts<'a> {
     /// The list after the UID.
@@ -17,7 +18,8 @@ pub struct IgnoredRestarts<'a> {
 }
 
 impl<'a> IgnoredRestarts<'a> {
-    /// Reads the pod's list, which is empty if it belongs to another pod.
+    /// Reads the pod's `ignored-restarts` annotation. The list is empty if the annotation has the
+    /// UID of another pod.
     pub fn read(pod: &'a Meta) -> Self {
         match pod.annotation(annotation::IGNORED_RESTARTS).split_once(',') {
             Some((uid, items)) if UidBinding::new(&pod.uid).matches(uid) => Self { items },
@@ -25,14 +27,15 @@ impl<'a> IgnoredRestarts<'a> {
         }
     }
 
-    /// Encodes the list that has the latest restart of each container of `pod`.
+    /// Encodes the annotation that ignores the latest restart of each container of `pod`.
     pub fn encode(pod: &Pod) -> Annotation {
         let mut items = vec![UidBinding::new(&pod.meta.uid).encode()];
         items.extend(pod.restarts.iter().map(item));
         (annotation::IGNORED_RESTARTS, items.join(","))
     }
 
-    /// Returns whether the list has this restart. A later one of the same container is not in it.
+    /// Returns whether this restart is ignored. The restart count must match, so a later restart of
+    /// the same container is not ignored.
     pub fn contains(&self, restart: &Restart) -> bool {
         let wanted = item(restart);
         self.items.split(',').any(|ignored| ignored == wanted)

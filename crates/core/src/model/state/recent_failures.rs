@@ -4,16 +4,16 @@ use lws_api::failure::{MAX_RECENT_FAILURES, RecentFailure};
 
 use crate::model::is_voluntary_disruption;
 
-/// The reason for a worker that disappeared while no manager watched it.
+/// The failure reason for a worker pod that disappeared while the controller was not running.
 pub(crate) const WORKER_LOST: &str = "WorkerLost";
-/// The reason of a recreation for `unreadyDeadlineSeconds`.
+/// The failure reason for a group that is recreated because it exceeded `unreadyDeadlineSeconds`.
 pub(crate) const UNREADY_DEADLINE_EXCEEDED: &str = "UnreadyDeadlineExceeded";
-/// The reason of a recreation for `startupDeadlineSeconds`.
+/// The failure reason for a group that is recreated because it exceeded `startupDeadlineSeconds`.
 pub(crate) const STARTUP_DEADLINE_EXCEEDED: &str = "StartupDeadlineExceeded";
 const MAX_MESSAGE_CHARS: usize = 256;
 
-/// Returns the latest distinct failures of both lists, newest first. Evictions and preemptions
-/// only fill the room that other failures leave, so that a drain erases no crash.
+/// Merges two lists of failures, newest first and without duplicates. If the result is too long,
+/// evictions and preemptions are dropped first, so that a node drain does not displace crashes.
 ///
 /// The order is total, so merging the same failures again changes nothing.
 pub(crate) fn merge(known: &[RecentFailure], new: &[RecentFailure]) -> Vec<RecentFailure> {
@@ -25,7 +25,8 @@ pub(crate) fn merge(known: &[RecentFailure], new: &[RecentFailure]) -> Vec<Recen
     {
         all.remove(oldest);
     }
-    // The last recreation for a deadline paces the next, so a crash loop must not hide it.
+    // Always keep the latest failure for each deadline, even in a crash loop. Its time limits how
+    // soon the next group is recreated for that deadline.
     let pacing = [UNREADY_DEADLINE_EXCEEDED, STARTUP_DEADLINE_EXCEEDED]
         .map(|reason| all.iter().position(|it| it.reason == reason));
     for index in (0..all.len()).rev() {
@@ -85,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn evictions_do_not_push_out_a_crash_nor_crashes_the_last_missed_deadline() {
+    fn full_list_drops_evictions_first_and_keeps_the_last_missed_deadline() {
         for (first, later) in [
             ("OOMKilled", "EvictionByEvictionAPI"),
             (UNREADY_DEADLINE_EXCEEDED, "Error"),

@@ -1,7 +1,7 @@
 //! The `group-restart-counts` annotation of a LeaderWorkerSet.
 //!
 //! It counts how often each group was recreated. The counts are stored on the LeaderWorkerSet
-//! because they must outlive both the group's pods and the manager process.
+//! because they must outlive both the group's pods and the controller process.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,16 +20,17 @@ pub enum RestartCountsError {
     /// A count below zero.
     #[error("invalid group restart count for group {key:?}: must be non-negative")]
     Negative {
-        /// `<revision key>/<group index>`.
+        /// The key of the negative count, as `<revision key>/<group index>`.
         key: String,
     },
 }
 
-/// Counts by `<revision key>/<group index>`.
+/// How often each group was recreated, by `<revision key>/<group index>`.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct RestartCounts {
     counts: BTreeMap<String, i32>,
-    /// The [`UidBinding`] of the last counted leader per key, so that a retry does not count twice.
+    /// For each key, a digest of the UID of the last leader that was counted. It keeps a retried
+    /// reconcile from counting the same restart twice.
     counted_leaders: BTreeMap<String, String>,
 }
 
@@ -41,13 +42,13 @@ impl RestartCounts {
     pub fn read(lws: &Meta) -> Result<Self, RestartCountsError> {
         let counted_leaders = lws.annotation(annotation::GROUP_RESTART_CHARGED_LEADERS);
         Ok(Self {
-            // If a malformed value is ignored, at worst one restart is counted twice.
+            // Ignore a malformed value. At worst, one restart is then counted twice.
             counted_leaders: serde_json::from_str(counted_leaders).unwrap_or_default(),
             ..Self::parse(lws.annotation(annotation::GROUP_RESTART_COUNTS))?
         })
     }
 
-    /// Parses the counts alone. An empty string has none.
+    /// Parses the `group-restart-counts` annotation. An empty string means no counts.
     pub(crate) fn parse(text: &str) -> Result<Self, RestartCountsError> {
         if text.is_empty() {
             return Ok(Self::default());
@@ -76,8 +77,9 @@ impl RestartCounts {
         format!("{revision_key}/{group_index}")
     }
 
-    /// Moves the revision's highest count whose key is not in `in_use` to a group that has no
-    /// count. Returns whether anything changed.
+    /// Lets a group without a restart count take over the highest count that a deleted group of the
+    /// same revision has left. `in_use` has the keys of the existing groups. Returns whether
+    /// anything changed.
     ///
     /// With `groupIdentity: Hash`, a replacement group has a new index, so it would otherwise start
     /// counting at 0.
@@ -101,8 +103,9 @@ impl RestartCounts {
         true
     }
 
-    /// Keeps only the `number` highest of the revision's counts whose keys are not in `in_use`.
-    /// Returns whether anything changed.
+    /// Drops the restart counts that deleted groups of this revision have left, except for the
+    /// `number` highest. `in_use` has the keys of the existing groups. Returns whether anything
+    /// changed.
     pub fn keep_highest(
         &mut self,
         revision_key: &str,
@@ -132,8 +135,8 @@ impl RestartCounts {
         unused.into_iter().map(|(key, _)| key.clone()).collect()
     }
 
-    /// *Charges* the recreation of the group that `leader` leads: counts it against
-    /// `maxGroupRestarts`.
+    /// Adds one restart to a group's count for `maxGroupRestarts`, and records that `leader` has
+    /// been counted.
     pub fn charge(&mut self, revision_key: &str, group_index: &str, leader: &Uid) {
         let key = Self::key(revision_key, group_index);
         let count = self.counts.entry(key.clone()).or_default();

@@ -17,7 +17,7 @@ fn pod(uid: &str, annotations: impl IntoIterator<Item = Annotation>) -> Pod {
 }
 
 #[test]
-fn readiness_mark_applies_only_to_its_leader() {
+fn was_ready_annotation_applies_only_to_its_leader() {
     let entry = encode_was_ready(&pod("a", []).meta);
     assert_eq!(entry, (annotation::GROUP_WAS_READY, "a".to_owned()));
     assert!(was_ready(&pod("a", [entry.clone()]).meta));

@@ -1,4 +1,4 @@
-//! The state behind the deadlines of `failurePolicy`.
+//! The `group-unready` annotation of a leader, which tracks the deadlines of `failurePolicy`.
 
 use jiff::Timestamp;
 use lws_api::names::annotation;
@@ -8,17 +8,20 @@ use crate::model::Meta;
 
 const DELAYED: &str = "delayed";
 
-/// The state of a group's running deadline, which the statuses of its pods do not show.
+/// The state of a group's running `failurePolicy` deadline. It is stored on the leader, because the
+/// pod statuses do not show it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UnreadyRecord {
-    /// The start of the deadline.
+    /// The time from which the deadline counts.
     pub since: Timestamp,
-    /// Whether the deadline has passed, and the group waits for the recreation of others.
+    /// Whether the deadline has passed, but the group must wait because other groups are recreated
+    /// first.
     pub is_delayed: bool,
 }
 
 impl UnreadyRecord {
-    /// Reads the leader's record, unless it is malformed or belongs to another pod.
+    /// Reads the leader's `group-unready` annotation. Returns `None` if it is missing, is malformed
+    /// or has the UID of another pod.
     pub fn read(leader: &Meta) -> Option<Self> {
         let mut items = leader.annotation(annotation::GROUP_UNREADY).split(',');
         if !UidBinding::new(&leader.uid).matches(items.next()?) {

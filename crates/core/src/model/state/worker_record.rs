@@ -6,22 +6,24 @@ use super::{Annotation, UidBinding};
 use crate::model::identity::sha256_hex;
 use crate::model::{Meta, Pod};
 
-/// The workers that a group had when it was first seen complete.
+/// The worker pods that a group had when all of them first existed. A later difference shows that a
+/// worker was replaced.
 ///
 /// The format is `<revision>|sha256:<digest of the worker UIDs>:<count>[:started]`. A restore from
-/// a backup changes the UID of every worker, which is not a failure, so the record has a
-/// [`UidBinding`].
+/// a backup changes every UID but is not a failure, so the record is valid only for [one leader
+/// UID](UidBinding).
 #[derive(Clone, Copy, Debug)]
 pub struct WorkerRecord<'a> {
     digest: &'a str,
     /// The number of workers, at least 1.
     pub count: usize,
-    /// Whether no pod of the group was Pending.
+    /// Whether the group had started when it was recorded: none of its pods was Pending.
     pub started: bool,
 }
 
 impl<'a> WorkerRecord<'a> {
-    /// Reads the leader's record, unless it is malformed or belongs to another revision or pod.
+    /// Reads the leader's `worker-uids` annotation. Returns `None` if it is missing, is malformed
+    /// or belongs to another revision or pod.
     pub fn read(leader: &'a Meta) -> Option<Self> {
         let stored_uid = leader.annotation(annotation::WORKER_UIDS_LEADER);
         if !UidBinding::new(&leader.uid).matches(stored_uid) {
@@ -47,7 +49,7 @@ impl<'a> WorkerRecord<'a> {
         })
     }
 
-    /// Encodes the record of `workers` for `leader`.
+    /// Encodes the annotations that record the UIDs of `workers` on their `leader`.
     pub fn encode(leader: &Meta, workers: &[&Pod], started: bool) -> [Annotation; 2] {
         let revision = leader.label(label::REVISION);
         let (digest, count) = (digest(workers), workers.len());

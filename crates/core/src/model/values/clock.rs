@@ -1,12 +1,12 @@
-//! Recognizes times that a manager with a wrong clock has stored.
+//! Detects timestamps that were stored by a controller with a wrong clock.
 
 use jiff::{SignedDuration, Timestamp};
 
-/// The largest expected difference between the clocks of two managers.
+/// The largest expected difference between the clocks of two controller replicas.
 const MAX_SKEW: SignedDuration = SignedDuration::from_mins(5);
 
-/// Returns whether the time of a past event lies further in the future than clock skew explains. A
-/// delay that starts at such a time would be longer by the whole error of that clock.
+/// Returns whether the stored time of a past event is further in the future than clock skew can
+/// explain. A delay must not count from that time, or it would be far too long.
 pub(crate) fn is_implausible(time: Timestamp, now: Timestamp) -> bool {
     time.duration_since(now) > MAX_SKEW
 }

@@ -1,6 +1,6 @@
 //! Maps and lists of strings that take about as much memory as their JSON.
 //!
-//! One allocation per string would cost up to twelve times that, if the strings are short.
+//! With one allocation per string, short strings would need up to twelve times as much.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,14 +10,14 @@ use crate::model::meta::cached_keys::{INTERNED, is_cached_key};
 /// Labels, annotations or a selector, with frequent keys interned.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct CompactMap {
-    /// Ordered by key.
-    entries: Box<[Entry]>,
-    /// For each entry, its key unless that is interned, and then its value.
+    /// The positions of the keys and values in `text`, ordered by key.
+    entries: Box<[EntrySpan]>,
+    /// All keys and values, concatenated. Interned keys are left out.
     text: Box<str>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-struct Entry {
+struct EntrySpan {
     key: Key,
     value_start: u32,
     value_end: u32,
@@ -27,12 +27,14 @@ struct Entry {
 enum Key {
     /// A position in [`INTERNED`].
     Interned(u16),
-    /// The length of a key that precedes its value. Kubernetes allows at most 317 bytes.
+    /// The length of a key that is stored in `text`, just before its value. Kubernetes allows at
+    /// most 317 bytes.
     Inline(u16),
 }
 
-impl Entry {
-    /// Appends a key and its value to `text`. Returns `None` for sizes that no stored object has.
+impl EntrySpan {
+    /// Appends a key and its value to `text`, and returns their position. Returns `None` if a
+    /// length overflows, which no stored object can cause.
     fn append(key: &str, value: &str, text: &mut String) -> Option<Self> {
         let key = match INTERNED.iter().position(|known| *known == key) {
             Some(position) => Key::Interned(position.try_into().ok()?),
@@ -71,10 +73,11 @@ impl CompactMap {
         let (mut entries, mut text) = (Vec::new(), String::new());
         for (key, value) in map.into_iter().flatten() {
             if keep_key(key) {
-                entries.extend(Entry::append(key, value, &mut text));
+                entries.extend(EntrySpan::append(key, value, &mut text));
             }
         }
-        // Copies, because an allocator may keep the spare capacity of a buffer that shrinks.
+        // Copy the buffers instead of shrinking them, because an allocator may not release the
+        // unused memory.
         Self {
             entries: entries.as_slice().into(),
             text: text.as_str().into(),
@@ -105,7 +108,7 @@ impl CompactMap {
         self.iter().map(field).sum()
     }
 
-    fn key(&self, entry: &Entry) -> &str {
+    fn key(&self, entry: &EntrySpan) -> &str {
         match entry.key {
             Key::Interned(position) => INTERNED.get(usize::from(position)).unwrap_or(&""),
             Key::Inline(length) => {
@@ -114,7 +117,7 @@ impl CompactMap {
         }
     }
 
-    fn value(&self, entry: &Entry) -> &str {
+    fn value(&self, entry: &EntrySpan) -> &str {
         self.slice(entry.value_start, entry.value_end)
     }
 
@@ -132,7 +135,8 @@ impl fmt::Debug for CompactMap {
     }
 }
 
-/// Names, such as finalizers. Each is stored with a newline, which no valid name contains.
+/// A list of names, such as finalizers, in one allocation. Each name ends with a newline, which no
+/// valid name contains.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct CompactList(Box<str>);
 

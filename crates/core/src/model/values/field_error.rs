@@ -7,7 +7,8 @@ use serde::Serialize;
 use serde_json::Value;
 use validator::{Validate, ValidationError};
 
-/// Bounds the size of a response: further errors are only counted, and further warnings dropped.
+/// The maximum number of errors, and of warnings, in a response. Further errors are only counted,
+/// and further warnings are dropped.
 const MAX_MESSAGES: usize = 100;
 
 /// The type of a [`FieldError`].
@@ -135,12 +136,14 @@ impl ErrorList {
     }
 
     /// Checks the `#[validate]` attributes of the `object` at `path`, in the order of the field
-    /// names. A nested object needs its own call, which decides where its errors are listed.
+    /// names. Nested objects are not checked, so that the caller can choose the order of their
+    /// errors.
     pub fn check_bounds(&mut self, path: &str, object: &impl Validate) {
         self.check_bounds_of(path, object, |_| true);
     }
 
-    /// Like [`Self::check_bounds`], for the fields whose JSON name is selected.
+    /// Like [`Self::check_bounds`], but checks only the fields whose JSON name passes
+    /// `is_selected`.
     pub(crate) fn check_bounds_of(
         &mut self,
         path: &str,
@@ -238,7 +241,8 @@ impl FromIterator<FieldError> for ErrorList {
     }
 }
 
-/// Formats like a Kubernetes aggregate error: without duplicates, in brackets if several remain.
+/// Formats the errors like a Kubernetes aggregate error: without duplicates, and in brackets if
+/// there are several.
 impl fmt::Display for ErrorList {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut messages = Vec::new();

@@ -17,7 +17,7 @@ pub(crate) enum Round {
 }
 
 impl IntOrPercent {
-    /// Parses a stored value. A string must be a percentage, so `"1"` yields `None`.
+    /// Parses a stored value. A string must be a percentage, so the result for `"1"` is `None`.
     pub(crate) fn parse(value: &IntOrString) -> Option<Self> {
         match value {
             IntOrString::Int(count) => Some(Self::Int(*count)),
@@ -41,7 +41,8 @@ impl IntOrPercent {
         matches!(self, Self::Int(0) | Self::Percent(0))
     }
 
-    /// Returns the absolute value for `replicas`. It is negative if the input is.
+    /// Returns the number of groups that the value means for `replicas`. A negative value gives a
+    /// negative result.
     pub(crate) fn scale(self, replicas: i64, round: Round) -> i64 {
         let bias = match round {
             Round::Down => 0,

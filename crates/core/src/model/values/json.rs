@@ -1,4 +1,5 @@
-//! Finds lists and strings in untrusted JSON. A value that is absent or of another type is empty.
+//! Reads lists and strings from untrusted JSON. A value that is absent or has another type is read
+//! as empty.
 
 use serde_json::Value;
 
@@ -22,7 +23,7 @@ pub fn list_at<'a>(value: &'a Value, pointer: &str) -> &'a [Value] {
     list.map_or(&[], Vec::as_slice)
 }
 
-/// Like [`list_at`], to change the items.
+/// Returns the list at a JSON pointer as a mutable slice.
 pub(crate) fn list_at_mut<'a>(value: &'a mut Value, pointer: &str) -> &'a mut [Value] {
     let list = value.pointer_mut(pointer).and_then(Value::as_array_mut);
     list.map(Vec::as_mut_slice).unwrap_or_default()

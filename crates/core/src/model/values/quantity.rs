@@ -7,7 +7,7 @@ use std::fmt;
 use serde::{Serialize, Serializer};
 use serde_json::Value;
 
-/// Bounds the length of the decimal form.
+/// The largest exponent that is accepted. It bounds the length of the decimal form.
 const MAX_EXPONENT: u32 = 60;
 const NANOS_PER_UNIT: i128 = 1_000_000_000;
 const DECIMAL_SUFFIXES: [&str; 10] = ["n", "u", "m", "", "k", "M", "G", "T", "P", "E"];
@@ -46,8 +46,8 @@ impl Quantity {
         Some(Self { decimal, format })
     }
 
-    /// Returns the text that Go writes for a quantity that it has read from `value`. Returns `None`
-    /// if that is not a quantity, is negative, or exceeds the 63 bits to which Go may cap it.
+    /// Returns the text that Go's `resource.Quantity` writes after reading `value`. Returns `None`
+    /// if `value` is not a quantity, is negative, or exceeds 63 bits, at which Go may cap it.
     pub(crate) fn reencode(value: &Value) -> Option<String> {
         let quantity = Self::parse(value)?;
         if quantity.nanos()? / NANOS_PER_UNIT > i128::from(i64::MAX) {
@@ -77,8 +77,8 @@ impl Quantity {
     ///
     /// The format matters: changing `1Gi` to `1073741824` in a StatefulSet replaces its pods.
     pub(crate) fn storage_key(&self) -> String {
-        // Kubernetes writes the largest suffix that leaves an integer. If that is none, as for
-        // `1.5Ki` and `5e1`, the notation is lost.
+        // Kubernetes writes the largest suffix that leaves an integer. If no suffix does, as for
+        // `1.5Ki` and `5e1`, the notation is lost, so leave it out of the key.
         let nanos = self.nanos().unwrap_or_default();
         let is_multiple = |factor: i128| nanos != 0 && nanos % (factor * NANOS_PER_UNIT) == 0;
         let format = match self.format {
@@ -125,7 +125,8 @@ impl Quantity {
         }
     }
 
-    /// Returns whether Kubernetes keeps a binary suffix, which it does for integers from 1024.
+    /// Returns whether Kubernetes writes the quantity with a binary suffix such as `Ki`. It does so
+    /// only for integers of at least 1024.
     fn keeps_binary_format(&self) -> bool {
         let is_small = matches!(self.decimal.parse::<i16>(), Ok(-1023..=1023));
         self.format == Format::BinarySi && !self.decimal.contains('.') && !is_small
@@ -170,8 +171,9 @@ enum Factor {
     Binary(u32),
 }
 
-/// Repeats the quick check with which Go decides to keep the text of a quantity. It also accepts
-/// some that are not canonical: `1.250` is kept, whereas `1.25` becomes `1250m`.
+/// Returns whether Go's `resource.Quantity` keeps `text` as it is, instead of reformatting it. Go's
+/// quick check also accepts some forms that are not canonical: `1.250` is kept, but `1.25` becomes
+/// `1250m`.
 fn passes_for_canonical(text: &str) -> bool {
     let (number, suffix) = split_suffix(text.trim_start_matches(['+', '0']));
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));

@@ -2,8 +2,8 @@
 
 use std::cmp::Ordering;
 
-/// Compares two versions of one kind as decimal integers of any length. Returns `None` if either is
-/// not a positive integer without leading zeros.
+/// Compares two resourceVersions of one kind as decimal integers of any length. Returns `None`
+/// unless both are positive integers without leading zeros.
 pub(crate) fn compare(a: &str, b: &str) -> Option<Ordering> {
     if !is_version(a) || !is_version(b) {
         return None;

@@ -25,9 +25,10 @@ pub struct Metadata {
     pub(crate) meta: Meta,
     /// A hash of labels, annotations and owner references, to detect edits by other clients.
     pub(crate) hash: u64,
-    /// Whether `managedFields` still records the controller's create as an `Update` operation.
+    /// Whether `managedFields` still lists the POST by lws as an `Update` operation. That entry
+    /// must become `Apply` before a server-side apply can remove its fields.
     pub(crate) needs_managed_fields_upgrade: bool,
-    /// The [tool keys](is_tool_key) among the labels and annotations.
+    /// The label and annotation keys by which [deployment tools track](is_tool_key) the object.
     pub(crate) tool_keys: Box<[Box<str>]>,
     /// The fields of `spec.template` that other clients own, as `FieldsV1` JSON for each client.
     pub(crate) edited_fields: Box<[Packed]>,
@@ -74,7 +75,8 @@ struct ManagedSpecFields {
 }
 
 impl FieldManager {
-    /// Returns the fields of the pod template that this entry gives to another client.
+    /// Returns the fields of the pod template that this `managedFields` entry owns, unless the
+    /// entry belongs to lws.
     fn edited_fields(&self) -> Option<Packed> {
         if self.manager.as_deref() == Some(FIELD_MANAGER) {
             return None;
@@ -83,7 +85,8 @@ impl FieldManager {
         Packed::transcode(&mut serde_json::Deserializer::from_str(fields.get())).ok()
     }
 
-    /// Returns whether this entry comes from the controller's create request.
+    /// Returns whether this `managedFields` entry comes from the POST with which lws created the
+    /// object.
     fn is_create_by_manager(&self) -> bool {
         self.manager.as_deref() == Some(FIELD_MANAGER)
             && self.operation.as_deref() == Some("Update")

@@ -13,7 +13,8 @@ pub struct Deployment {
     pub meta: Meta,
     /// A hash of labels, annotations and owner references, which `generation` does not cover.
     pub metadata_hash: u64,
-    /// Whether `managedFields` still records the controller's create as an `Update` operation.
+    /// Whether `managedFields` still lists the POST by lws as an `Update` operation. That entry
+    /// must become `Apply` before a server-side apply can remove its fields.
     pub needs_managed_fields_upgrade: bool,
     /// `spec.replicas`, 1 if absent.
     pub replicas: i32,
@@ -36,11 +37,12 @@ pub struct Deployment {
 /// The cached fields of a Deployment's status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct DeploymentStatus {
-    /// Leaders that exist and are not terminating.
+    /// The number of leaders that exist and are not terminating.
     pub replicas: i32,
-    /// Ready leaders. A readiness gate keeps a leader unready until its workers are ready.
+    /// The number of ready leaders. A readiness gate keeps a leader unready until its workers are
+    /// ready.
     pub ready: i32,
-    /// Leaders of the current pod template.
+    /// The number of leaders that have the current pod template.
     pub updated: i32,
     /// The generation of the spec that the status describes, or 0 before the first status.
     pub observed_generation: i64,

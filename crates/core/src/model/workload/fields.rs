@@ -7,13 +7,14 @@ use lws_api::packed::Packed;
 use crate::model::wire::RawTemplate;
 use crate::model::{CompactMap, Meta};
 
-/// Returns whether a workload has the name and labels of the leader workload of a LeaderWorkerSet.
-/// Its owner does not count, because an orphan can be adopted.
+/// Returns whether a StatefulSet or Deployment is named and labeled like the one that runs a
+/// LeaderWorkerSet's leaders. The owner is not checked, because an orphan can be adopted.
 pub(crate) fn is_leader_workload(meta: &Meta) -> bool {
     meta.label(label::ROLE) == role::LEADER && meta.label(label::NAME) == &*meta.key.name
 }
 
-/// Packs the pod template of a leader workload. No controller reads that of any other workload.
+/// Returns the packed pod template if the workload runs leader pods. The controllers read no other
+/// workload's template.
 pub(crate) fn leader_template(meta: &Meta, template: Option<&RawTemplate>) -> Option<Packed> {
     if !is_leader_workload(meta) {
         return None;

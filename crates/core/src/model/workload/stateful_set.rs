@@ -14,24 +14,28 @@ pub struct StatefulSet {
     pub meta: Meta,
     /// A hash of labels, annotations and owner references, which `generation` does not cover.
     pub metadata_hash: u64,
-    /// Whether `managedFields` still records the controller's create as an `Update` operation.
+    /// Whether `managedFields` still lists the POST by lws as an `Update` operation. That entry
+    /// must become `Apply` before a server-side apply can remove its fields.
     pub needs_managed_fields_upgrade: bool,
     /// `spec.replicas`, 1 if absent.
     pub replicas: i32,
     /// `spec.updateStrategy.rollingUpdate.partition`, 0 if absent.
     pub partition: i32,
-    /// `spec.updateStrategy.type` is `OnDelete`.
+    /// Whether `spec.updateStrategy.type` is `OnDelete`.
     pub on_delete: bool,
     /// `spec.selector.matchLabels`, or `None` if the selector has expressions.
     pub selector: Option<CompactMap>,
-    /// `spec.volumeClaimTemplates`. `None` if there are none, and for workers.
+    /// `spec.volumeClaimTemplates`. `None` if there are none, and for a worker StatefulSet.
     pub claim_templates: Option<Packed<Vec<Value>>>,
-    /// Whether it has claim templates and either `deletes_claims` is set or the StatefulSet
-    /// controller has not observed the latest spec, so that an earlier policy may still apply.
+    /// Whether Kubernetes may delete this StatefulSet's volume claims. True if `deletes_claims` is
+    /// true. Also true until the StatefulSet controller has observed the latest edit, because an
+    /// earlier retention policy may still apply.
     pub may_delete_claims: bool,
-    /// Whether it has claim templates and a `persistentVolumeClaimRetentionPolicy` with `Delete`.
+    /// Whether the StatefulSet has claim templates, and `Delete` in its
+    /// `persistentVolumeClaimRetentionPolicy`.
     pub deletes_claims: bool,
-    /// The [tool keys](crate::model::is_tool_key) among its labels and annotations.
+    /// The label and annotation keys by which [deployment tools track](crate::model::is_tool_key)
+    /// the StatefulSet.
     pub tool_keys: Box<[Box<str>]>,
     /// The pod template annotations that the controllers read.
     pub template_annotations: CompactMap,
@@ -48,13 +52,13 @@ pub struct StatefulSet {
 pub struct StatefulSetStatus {
     /// The generation of the spec that the status describes, or 0 before the first status.
     pub observed_generation: i64,
-    /// Pods that exist.
+    /// The number of pods that exist.
     pub replicas: i32,
-    /// Pods that are available.
+    /// The number of available pods.
     pub available: i32,
-    /// Revision of the pods that are not updated.
+    /// `status.currentRevision`: the revision of the pods that are not updated yet.
     pub current_revision: Box<str>,
-    /// Revision of the updated pods.
+    /// `status.updateRevision`: the revision of the updated pods.
     pub update_revision: Box<str>,
 }
 
@@ -87,7 +91,7 @@ impl StatefulSet {
         self.status.observed_generation >= self.meta.generation
     }
 
-    /// Returns whether the `controller-revision-hash` of a pod differs from
+    /// Returns whether `pod` has an outdated template: its `controller-revision-hash` differs from
     /// `status.updateRevision`.
     pub fn supersedes(&self, pod: &Meta) -> bool {
         let current = pod.label(label::CONTROLLER_REVISION_HASH);

@@ -1,8 +1,9 @@
 //! Deduplicates and rate-limits events.
 //!
 //! The first occurrence of an event is posted immediately. Identical repetitions update its
-//! `series` field. New events are limited by a token bucket per object and reason, so a flood of
-//! one reason does not hide another. The caller posts the events and never reports failures back.
+//! `series` field. New events are limited by a token bucket per object, reason and action, so a
+//! flood of one reason does not hide another. The caller posts the events and never reports
+//! failures back.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,12 +14,12 @@ use super::{Action, Event, MAX_NOTE_BYTES, Reference};
 const FIRST_UPDATE: Duration = Duration::from_secs(1);
 /// Minimum time between later updates of a series.
 const UPDATE_PERIOD: Duration = Duration::from_secs(300);
-/// Time after its last post at which an idle series ends.
+/// An event series ends if it has no new occurrence for this long after its last post.
 const SERIES_TTL: Duration = Duration::from_secs(600);
-/// Bucket size.
+/// The size of a token bucket: how many new events with one reason an object can get at once.
 const BURST: u32 = 25;
-/// Bucket size for deletions. Many groups can fail together, and once their pods are gone the
-/// event is the only record of the cause.
+/// The size of the token bucket for events about deletions. It is larger because many groups can
+/// fail together, and the event is the only record of the cause once the pods are gone.
 const DELETION_BURST: u32 = 500;
 /// Time in which a bucket gains one token.
 const REFILL_PERIOD: Duration = Duration::from_secs(10);
@@ -48,7 +49,8 @@ struct Series {
 }
 
 impl Series {
-    /// Returns when the series is updated or, if it has no new occurrences, ends.
+    /// Returns when the next update of the event series is due. If there are no new occurrences,
+    /// returns when the series ends.
     fn deadline(&self) -> Duration {
         self.posted_at
             + match self.posted_count {
@@ -133,7 +135,7 @@ impl EventCorrelator {
     /// Takes a token from the event's bucket, and returns whether there was one.
     ///
     /// A bucket is stored as the time at which it is full again, so it needs no periodic refill.
-    /// Each token moves that time by one [`REFILL_PERIOD`], up to `burst` periods from now.
+    /// Taking a token delays that time by one [`REFILL_PERIOD`], up to `burst` periods from now.
     fn take_token(&mut self, event: &Event, now: Duration) -> bool {
         let burst = match event.action {
             Action::Delete => DELETION_BURST,

@@ -1,8 +1,8 @@
 //! Decides whether the groups on lost nodes could be scheduled on other nodes.
 //!
-//! Accelerator nodes are often a minority that shares a network, so they can all be cut off while
-//! the cluster as a whole looks fine. Their pods keep running, and are worth more than
-//! replacements that cannot be scheduled.
+//! GPU nodes often share a network, so they can all become unreachable while most of the cluster
+//! looks healthy. Their pods keep running, so lws should not replace them with pods that cannot be
+//! scheduled.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,17 +14,19 @@ use crate::cache::{Cache, RoleScope};
 use crate::model::{Lws, Node, Pod};
 use crate::policies::capacity::{Pool, Shortages, competing_peers};
 
-/// The state of a [`Pool`], without the nodes that are ready but cordoned.
+/// Whether the nodes that a pod could run on (its [`Pool`]) can take the pods of a lost node. Nodes
+/// that are ready but cordoned are ignored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PoolState {
     /// Enough nodes have been ready since this time.
     Usable(Timestamp),
-    /// The pods have lost one node, and no other is ready.
+    /// The set's pods are on one lost node, and no other node of the pool is ready.
     NoOtherNode,
-    /// The pods have lost several nodes, and most of the pool is lost.
+    /// The set's pods are on several lost nodes, and most nodes of the pool are lost.
     MostlyLost,
-    /// Another group already finds no room, so a replacement would be unschedulable too. When the
-    /// node returns, the two groups could each get part of the nodes, so that neither serves.
+    /// Another group is already unschedulable, so a replacement would be unschedulable too. When
+    /// the lost node returns, each of the two groups could get only some of its nodes, and neither
+    /// would serve.
     Full,
 }
 
@@ -44,7 +46,7 @@ impl PoolState {
     }
 }
 
-/// The pools of the leaders and the workers of a LeaderWorkerSet.
+/// Whether the leaders and the workers of a LeaderWorkerSet could each run on other nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct NodePools {
     leaders: PoolState,
@@ -52,14 +54,15 @@ pub struct NodePools {
 }
 
 impl NodePools {
-    /// Assesses both pools. This visits all nodes and all pods of the [scope](RoleScope), so call
-    /// it only for a set that has lost a node.
+    /// Assesses the nodes for the leaders and for the workers. This visits all nodes and all pods
+    /// of the set or role, so call it only if the set has lost a node.
     pub(crate) fn observe(lws: &Lws, cache: &Cache) -> Self {
         if lws.spec.failure_policy.is_none() || cache.are_most_nodes_lost() {
             return Self::default();
         }
-        // A user who sets `afterSeconds` wants the group to leave even a full pool. Test:
-        // `group_stays_while_a_peer_is_unschedulable_unless_that_may_be_a_recovery`.
+        // If the user has set `nodeLost.afterSeconds`, let the group leave its lost node even if no
+        // other node has free capacity.
+        // Test: `group_stays_while_a_peer_is_unschedulable_unless_that_may_be_a_recovery`.
         if !has_explicit_delay(lws) && is_full(lws, cache) {
             return Self {
                 leaders: PoolState::Full,
@@ -89,7 +92,7 @@ impl NodePools {
         }
     }
 
-    /// Returns the state of the pool that `pod` belongs in.
+    /// Returns the state of the leaders' pool if `pod` is a leader, or else of the workers' pool.
     pub(crate) fn of(&self, pod: &Pod) -> PoolState {
         if pod.is_leader() {
             self.leaders
@@ -99,8 +102,8 @@ impl NodePools {
     }
 }
 
-/// Returns the members of `set` that are on lost nodes. A terminating pod does not count: it stays
-/// until its node returns, and no longer serves.
+/// Returns the pods of `set` that are on lost nodes. Skips terminating pods, which no longer serve
+/// but remain until their node returns.
 // Test: `terminating_or_foreign_pod_on_another_lost_node_does_not_hold_a_group_back`.
 fn lost_pods<'a>(set: &'a Lws, cache: &'a Cache) -> impl Iterator<Item = &'a Pod> {
     cache
@@ -119,10 +122,10 @@ pub(crate) fn has_explicit_delay(lws: &Lws) -> bool {
 
 /// Returns whether a group that competes for the nodes of `lws` is unschedulable.
 ///
-/// Recoveries must not wait for each other. So once another group has left a lost node, only the
-/// groups that were unschedulable before the loss count.
-// Tests:
-// `group_stays_while_a_peer_is_unschedulable_unless_that_may_be_a_recovery`, `group_stays_for_another_role_only_if_that_needs_the_same_nodes`.
+/// Once another group has left a lost node, only groups that were unschedulable before the loss
+/// count. Otherwise, that group's pending replacement would block the recovery of all other groups.
+// Tests: `group_stays_while_a_peer_is_unschedulable_unless_that_may_be_a_recovery`,
+// `group_stays_for_another_role_only_if_that_needs_the_same_nodes`.
 fn is_full(lws: &Lws, cache: &Cache) -> bool {
     let first_loss = lost_pods(lws, cache)
         .filter_map(|pod| cache.lost_node_of(pod)?.lost_since())
@@ -149,9 +152,10 @@ fn is_full(lws: &Lws, cache: &Cache) -> bool {
 
 type NodesByName<'a> = BTreeMap<&'a str, &'a Node>;
 
-/// Assesses the pool of a template whose pods are on the `lost` nodes. `is_one_node` says whether
-/// the whole scope has lost only one node, which is no sign of a shared cause.
-// Test: `group_leaves_its_lost_nodes_only_if_it_has_somewhere_to_go`.
+/// Decides whether the pods of `template` on the `lost` nodes could run elsewhere. At least half of
+/// the suitable nodes must be ready. If the set or role has lost only one node (`is_one_node`), a
+/// wider outage is unlikely, so one ready node is enough.
+// Test: `group_on_lost_nodes_is_recreated_only_if_other_nodes_can_run_it`.
 fn assess(
     template: &PodTemplate,
     lost: &NodesByName<'_>,

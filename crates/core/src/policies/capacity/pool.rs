@@ -1,4 +1,4 @@
-//! The one definition of "the same nodes".
+//! Computes which nodes a pod template can use, and whether two templates compete for nodes.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,23 +10,26 @@ use crate::cache::Cache;
 use crate::model::{Lws, Node, NodeFilter};
 use crate::resources::requests::{CLAIMED_DEVICES, devices};
 
-/// A *pool*: the nodes on which the pods of a template could run, if those were ready and had room.
+/// The nodes on which the pods of a template could run, if the nodes were ready and had free
+/// capacity.
 ///
-/// It follows from the node selector, the required node affinity, the tolerations and the extended
-/// resources of the template. Volumes, resource claims and other pods can narrow it further.
+/// The pool follows from the template's node selector, required node affinity, tolerations and
+/// extended resources. Volumes, resource claims and other pods, which can exclude further nodes,
+/// are ignored.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Pool {
     nodes: BTreeSet<Arc<str>>,
     /// The kinds of [devices] that the template requests.
     resources: BTreeSet<String>,
-    /// The template's selector and affinity, which still tell pools apart that have no node yet.
+    /// The template's node selector and node affinity. They are compared instead of the nodes if a
+    /// pool has no node yet.
     // Test: `pools_compete_if_they_share_a_node_and_a_resource`.
     constraints: [Option<Value>; 2],
 }
 
 impl Pool {
-    /// Returns the pool of a template, some of whose pods are bound to the nodes in `used`. It
-    /// visits every node.
+    /// Computes the pool of `template` by visiting every node. `used` lists nodes to which pods of
+    /// the template are already bound.
     pub fn new(template: &PodTemplate, used: &[&Node], cache: &Cache) -> Self {
         let resources = BTreeSet::from_iter(devices(template).into_keys());
         let mut extended = resources.clone();
@@ -44,13 +47,14 @@ impl Pool {
         }
     }
 
-    /// Returns the pool of the workers of `lws`, which need most of its room.
+    /// Returns the pool of the worker template of `lws`, because the workers need most of the
+    /// nodes.
     pub fn of(lws: &Lws, cache: &Cache) -> Self {
         let template = &lws.spec.leader_worker_template.worker_template;
         Self::of_template(template, lws, cache)
     }
 
-    /// Returns the pool of a template that `lws` has in one of its revisions.
+    /// Returns the pool of a leader or worker `template` from any revision of `lws`.
     pub fn of_template(template: &PodTemplate, lws: &Lws, cache: &Cache) -> Self {
         let pods = cache.pods_of(lws.key());
         let used = Vec::from_iter(pods.filter_map(|pod| cache.node(&pod.node).map(Arc::as_ref)));
@@ -62,9 +66,9 @@ impl Pool {
         self.nodes.contains(node)
     }
 
-    /// Returns whether the pods of two pools *compete*: they can use the same node, and ask for the
-    /// same kind of device or both for none. Pending GPU engines, for example, say nothing about
-    /// the room for a router.
+    /// Returns whether the pods of two pools compete for capacity. They must be able to use the
+    /// same node, and must request the same kind of device, or both no device. For example, a GPU
+    /// server does not compete with a router that needs only CPU.
     // Test: `pools_compete_if_they_share_a_node_and_a_resource`.
     pub fn competes_with(&self, other: &Self) -> bool {
         let shares_resource =
@@ -78,8 +82,7 @@ impl Pool {
     }
 }
 
-/// Returns `lws` and those of its peers, the other children of its DisaggregatedSet, that
-/// [compete](Pool::competes_with) with it.
+/// Returns `lws`, and the other children of its DisaggregatedSet that compete with it for nodes.
 pub fn competing_peers<'a>(lws: &'a Lws, cache: &'a Cache) -> Vec<&'a Lws> {
     let mut peers = Vec::from_iter(cache.peers_of(lws));
     if peers.len() > 1 {

@@ -1,74 +1,101 @@
-//! A group that cannot serve never keeps room from one that can.
+//! Finds the groups that cannot serve, so that groups that can serve get their capacity.
 //!
-//! This module says which groups *give way* under that rule. A rollout retires such a group if it
-//! is outdated, whatever `maxUnavailable` is. Under a `capacityPolicy`, it yields where no rollout
-//! does that.
+//! If such a group is outdated, a rollout retires it regardless of `maxUnavailable`. Otherwise, the
+//! capacity controller deletes it, provided that the set has a `capacityPolicy`.
 
 use std::sync::Arc;
 
 use lws_api::leaderworkerset::LeaderWorkerTemplate;
 use lws_api::names::label;
 
-use super::stable::{is_stalled, roles, took_nodes_of_old_role};
+use super::stable::{is_stalled, required_roles, took_nodes_of_old_role};
 use super::{Lack, Pool, Shortage, UnscheduledRole};
 use crate::cache::Cache;
-use crate::model::{BlockedContainer, ContainerFault, IgnoredContainers, Lws, Members, Pod};
+use crate::model::{ContainerFault, IgnoredContainers, Lws, Members, Pod};
 
-/// Returns whether an unready group *cannot serve*: a container cannot start, or its revision has
-/// never worked, and is failing or has run out of room or time. That includes the room for another
-/// role. Otherwise, a group that is loading may serve soon.
-// Test: `only_a_group_that_cannot_start_or_has_never_worked_cannot_serve`.
+/// Returns whether an unready group cannot serve, as opposed to still loading its model.
+// Test: `only_a_group_that_cannot_start_or_was_never_available_cannot_serve`.
 pub fn cannot_serve(group: &Members, lws: &Lws, cache: &Cache) -> bool {
-    let is_crash = |it: &BlockedContainer| matches!(it.fault, ContainerFault::Crash(_));
-    let mut blocked = group
-        .pods()
-        .filter_map(|it| it.blocked_container.as_deref());
-    if blocked.any(|container| !is_crash(container)) {
-        return true;
-    }
-    // A leader that keeps crashing is not loading. A worker can keep crashing only because it waits
-    // for a leader that loads.
-    // Test: `group_whose_leader_crashes_cannot_serve_unless_its_revision_has_worked`.
-    let crashes = group.leader.blocked_container.is_some();
-    let lacks_capacity =
-        || group.placed_at().is_none() && Shortage::of(group, lws, cache).is_some();
-    let revision = group.leader.meta.label(label::REVISION);
-    !lws.was_ever_available(revision)
-        && (crashes
-            || lws.is_failing(revision)
-            || took_nodes_of_old_role(group, lws, cache)
-            || lacks_capacity()
-            || needs_role_without_capacity(lws, cache)
-            || is_stalled(lws, cache))
+    NotServingReason::of(group, lws, cache).is_some()
 }
 
-/// Returns whether another role of the same slice and revision has room for none of its groups.
+/// Why an unready group will not serve, as opposed to still loading its model. All reasons but the
+/// first apply only if the group's revision has never been available.
+enum NotServingReason {
+    /// A container cannot start, for example because its image is missing.
+    ContainerCannotStart,
+    /// A container of the leader keeps crashing. A crashing worker does not count, because it may
+    /// only be waiting for a leader that is loading.
+    // Test: `group_whose_leader_crashes_cannot_serve_unless_its_revision_was_available`.
+    LeaderCrashes,
+    /// The group's revision is listed in `status.failingRevisions`.
+    RevisionFailing,
+    /// The group may have taken the nodes of an old role that went down during the rollout.
+    TookNodesOfOldRole,
+    /// Some pods of the group lack nodes or quota.
+    LacksCapacity,
+    /// Another role that the group needs lacks capacity, and has no scheduled group.
+    OtherRoleLacksCapacity,
+    /// The rollout has exceeded `progressDeadlineSeconds`.
+    RolloutStalled,
+}
+
+impl NotServingReason {
+    /// Returns the first reason why `group` cannot serve, or `None` if it may serve soon.
+    fn of(group: &Members, lws: &Lws, cache: &Cache) -> Option<Self> {
+        let revision = group.leader.meta.label(label::REVISION);
+        let mut blocked = group.pods().filter_map(|it| it.blocked_container.as_ref());
+        if blocked.any(|container| !matches!(container.fault, ContainerFault::Crash(_))) {
+            Some(Self::ContainerCannotStart)
+        } else if lws.was_ever_available(revision) {
+            None
+        } else if group.leader.blocked_container.is_some() {
+            Some(Self::LeaderCrashes)
+        } else if lws.is_failing(revision) {
+            Some(Self::RevisionFailing)
+        } else if took_nodes_of_old_role(group, lws, cache) {
+            Some(Self::TookNodesOfOldRole)
+        } else if group.placed_at().is_none() && Shortage::of(group, lws, cache).is_some() {
+            Some(Self::LacksCapacity)
+        } else if needs_role_without_capacity(lws, cache) {
+            Some(Self::OtherRoleLacksCapacity)
+        } else {
+            is_stalled(lws, cache).then_some(Self::RolloutStalled)
+        }
+    }
+}
+
+/// Returns whether another role of the same slice and revision lacks capacity, and has no scheduled
+/// group.
 ///
-/// For example, a pending new prefill takes the nodes of a crashed old one, and the new decode
-/// stays pending. Neither revision has all its roles until the new prefill gives way.
-// Test: `loading_group_yields_while_another_role_of_its_revision_has_no_room`.
+/// For example, a new prefill group takes the nodes of a crashed old one, and the new decode group
+/// stays pending. Neither revision has all its roles until the new prefill group releases those
+/// nodes.
+// Test: `loading_group_is_reclaimed_while_another_role_of_its_revision_lacks_capacity`.
 fn needs_role_without_capacity(lws: &Lws, cache: &Cache) -> bool {
-    roles(lws, cache)
+    required_roles(lws, cache)
         .filter(|role| role.key() != lws.key())
         .any(|role| UnscheduledRole::of(role, cache) == Some(UnscheduledRole::LacksCapacity))
 }
 
-/// A group that holds room, and is not ready.
+/// A group that occupies nodes or quota, but serves no requests. It is unready, or it is ready but
+/// another role of its DisaggregatedSet revision is unusable.
 #[derive(Clone, Debug, PartialEq)]
 pub struct NonServingGroup {
     /// The existing pods of the group.
     pub members: Members,
-    /// See [`cannot_serve`].
+    /// Whether the group cannot serve, as opposed to still loading its model.
     pub cannot_serve: bool,
 }
 
 impl NonServingGroup {
-    /// Returns `None` if the group of `leader` is ready, holds no room or is leaving.
+    /// Returns the group of `leader` if it is unready, occupies capacity, and is not being removed.
     pub fn of(leader: &Arc<Pod>, lws: &Lws, cache: &Cache) -> Option<Self> {
         let (members, view) = (cache.members(leader), cache.group_view(leader));
         let ignored = IgnoredContainers::of(lws.spec.failure_policy.as_ref());
-        // A pod with a mistyped selector has no node, but counts against a quota.
-        // Test: `group_without_a_node_is_idle_only_while_its_quota_is_wanted`.
+        // A pod without a node, for example with a mistyped node selector, still counts against a
+        // quota. So it occupies capacity while a quota is exceeded.
+        // Test: `group_without_a_node_occupies_capacity_only_while_a_quota_is_exceeded`.
         let holds_capacity = members.pods().any(Pod::is_bound)
             || (leader.is_unschedulable() && cache.peers_of(lws).any(Lws::exceeds_quota));
         if !view.is_active()
@@ -83,17 +110,17 @@ impl NonServingGroup {
         })
     }
 
-    /// Returns the group of `leader` if it cannot serve. A ready group cannot either while its
-    /// revision [is set aside](super::has_unusable_role).
-    pub fn reclaimable(
+    /// Returns the group of `leader` if it occupies capacity and cannot serve. If its revision [has
+    /// an unusable role](super::has_unusable_role), even a ready group cannot serve.
+    pub fn if_unable_to_serve(
         leader: &Arc<Pod>,
         lws: &Lws,
         has_unusable_role: bool,
         cache: &Cache,
     ) -> Option<Self> {
         let members = cache.members(leader);
-        // The only pod with a node can be a worker.
-        // Test: `spare_keeps_the_nodes_that_a_new_revision_has_yielded`.
+        // Check all pods, because a worker can have a node while its leader has none.
+        // Test: `surge_group_keeps_the_nodes_reclaimed_from_a_new_revision`.
         if has_unusable_role && members.pods().any(Pod::is_bound) {
             return Some(Self {
                 members,
@@ -103,7 +130,7 @@ impl NonServingGroup {
         Self::of(leader, lws, cache).filter(|group| group.cannot_serve)
     }
 
-    /// Iterates over the idle groups of `lws`. It visits every pod.
+    /// Iterates over the unready groups of `lws` that occupy capacity. Visits every pod of the set.
     pub fn all<'a>(lws: &'a Lws, cache: &'a Cache) -> impl Iterator<Item = Self> + 'a {
         cache
             .leaders_of(lws.key())
@@ -111,32 +138,35 @@ impl NonServingGroup {
             .filter_map(move |leader| Self::of(leader, lws, cache))
     }
 
-    /// Returns whether the group has some of the `wanted` room.
+    /// Returns whether the group occupies any of the `wanted` nodes or quota.
     pub fn occupies(&self, wanted: &CapacityDemand) -> bool {
         wanted.quota || self.members.pods().any(|pod| wanted.has_node_of(pod))
     }
 }
 
-/// The room that some groups of one template are waiting for.
+/// The nodes and quota that pending groups with the same template are waiting for.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct CapacityDemand {
-    /// The pools of their unschedulable pods.
+    /// The nodes that the unschedulable leaders and workers could use.
     pools: Vec<Pool>,
-    /// A ResourceQuota rejects a pod, so every pod of the namespace has some of the room.
-    // Test: `every_idle_group_occupies_room_while_a_quota_is_exceeded`.
+    /// Whether a ResourceQuota rejects a pod. Every pod of the namespace then counts as occupying
+    /// wanted capacity.
+    // Test: `every_non_serving_group_occupies_capacity_while_a_quota_is_exceeded`.
     quota: bool,
 }
 
 impl CapacityDemand {
-    /// Returns the room for the `shortages` of groups of `lws` that have this `template`.
+    /// Returns the capacity that the groups in `shortages` wait for. They must belong to `lws`, and
+    /// have this `template`.
     pub fn new(
         shortages: &[&Shortage],
         template: &LeaderWorkerTemplate,
         lws: &Lws,
         cache: &Cache,
     ) -> Self {
-        // No other group's node helps a pod whose volume keeps it from nodes that have room. Test:
-        // `pod_that_its_volume_holds_back_wants_no_room`.
+        // Skip a group whose volume keeps it off the nodes with free capacity. Freeing another node
+        // would not help that group.
+        // Test: `pod_that_its_volume_holds_back_demands_no_capacity`.
         let unschedulable = shortages
             .iter()
             .filter(|shortage| !shortage.lacks(Lack::Volumes))
@@ -156,12 +186,13 @@ impl CapacityDemand {
         }
     }
 
-    /// Returns whether `pod` is on one of the wanted nodes.
+    /// Returns whether `pod` is on a node that the pending groups could use.
     pub fn has_node_of(&self, pod: &Pod) -> bool {
         self.pools.iter().any(|pool| pool.contains(&pod.node))
     }
 
-    /// Returns whether both want nodes of pools that [compete](Pool::competes_with).
+    /// Returns whether the pending pods of both demands [compete](Pool::competes_with) for the same
+    /// nodes.
     pub fn competes_with(&self, other: &Self) -> bool {
         let competes = |pool: &Pool| other.pools.iter().any(|it| pool.competes_with(it));
         self.pools.iter().any(competes)

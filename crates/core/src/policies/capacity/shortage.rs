@@ -1,26 +1,26 @@
-//! The groups that lack room, and the reasons for that.
+//! Finds the groups that lack nodes or quota, and the reasons.
 
 use jiff::Timestamp;
 
 use crate::cache::Cache;
 use crate::model::{Lws, Members, Placement, Pod, state};
 
-/// The reason that a group lacks room.
+/// A reason why a group lacks capacity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lack {
-    /// The scheduler has found no node for a pod. The next two say more about such a pod.
+    /// The scheduler has found no node for a pod. `Volumes` and `Topology` can apply in addition.
     Nodes,
-    /// A volume keeps the pod from a node that has room, or from all nodes.
+    /// A pod's volume rules out a node that has free capacity, or rules out all nodes.
     Volumes,
-    /// The location of other pods keeps the pod from a node that has room, through pod affinity,
-    /// anti-affinity, topology spread or a shared ResourceClaim. kube-scheduler checks these, like
-    /// volumes, only on nodes where the pod's requests fit.
+    /// Pod affinity, anti-affinity, topology spread or a shared ResourceClaim rules out a node.
+    /// That node has free capacity, because kube-scheduler checks these constraints only on nodes
+    /// where the pod's requests fit.
     Topology,
-    /// A ResourceQuota rejects a worker, or may reject the claim of a pod.
+    /// A ResourceQuota rejects a worker, or may be rejecting a pod's ResourceClaim.
     Quota,
 }
 
-/// A group that is *refused*, or *lacks room*: it has asked in vain for a node or for quota.
+/// A group that lacks capacity: one of its pods is unschedulable, or is blocked by a ResourceQuota.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Shortage {
     /// The existing pods of the group.
@@ -33,9 +33,9 @@ pub struct Shortage {
 }
 
 impl Shortage {
-    /// Returns the shortage of a group of `lws`, or `None` if it lacks no room. A group whose
-    /// leader is terminating asks for none.
-    // Test: `group_whose_leader_is_terminating_lacks_no_room`.
+    /// Returns what a group of `lws` lacks. Returns `None` if the group lacks no capacity, or if
+    /// its leader is terminating.
+    // Test: `group_whose_leader_is_terminating_lacks_no_capacity`.
     pub fn of(members: &Members, lws: &Lws, cache: &Cache) -> Option<Self> {
         if members.leader.meta.is_terminating() {
             return None;
@@ -69,20 +69,21 @@ impl Shortage {
         })
     }
 
-    /// Returns whether `lack` is among the reasons.
+    /// Returns whether `lack` is one of the reasons why the group lacks capacity.
     // Test: `shortage_says_what_a_group_lacks`.
     pub fn lacks(&self, lack: Lack) -> bool {
         self.lacks.contains(&lack)
     }
 
-    /// Returns whether the group is *confined*: its bound pods restrict the nodes for its other
-    /// pods, so a new group could use nodes that this one cannot. A group without a bound pod has
-    /// the same choice of nodes as a new one.
-    // Test: `no_group_waits_for_one_whose_bound_pods_keep_it_from_free_room`.
+    /// Returns whether the group is *confined*: its bound pods restrict the nodes that its other
+    /// pods can use. A new group could then be scheduled on nodes that this group cannot use.
+    // Test: `no_group_waits_for_one_whose_bound_pods_keep_it_from_free_capacity`.
     pub fn is_confined(&self) -> bool {
         let leader = &self.members.leader;
-        // Exclusive placement ties the workers by a node selector, which the scheduler checks
-        // first. Test: `exclusive_group_is_confined_once_its_leader_is_bound`.
+        // With exclusive placement, a node selector ties the workers to the leader's topology
+        // domain. The scheduler reports that as a selector mismatch, so `Lack::Topology` would miss
+        // it.
+        // Test: `exclusive_group_is_confined_once_its_leader_is_bound`.
         if state::exclusive_topology(&leader.meta).is_some() {
             return leader.is_bound();
         }
@@ -90,12 +91,12 @@ impl Shortage {
     }
 }
 
-/// Returns the time since which a group has asked in vain for a worker or a claim.
+/// Returns since when a ResourceQuota has blocked a worker or a ResourceClaim of the group.
 ///
-/// The set reports the quota for all its groups. One without a worker StatefulSet has not asked for
-/// workers, so none was rejected.
-// Tests:
-// `group_lacks_quota_only_if_it_has_asked_for_a_worker_that_is_missing`, `only_a_reported_wait_for_the_claim_of_a_template_is_a_lack_of_quota`.
+/// The set reports one quota error for all its groups. The error does not apply to the missing
+/// workers of a group that has no worker StatefulSet yet.
+// Tests: `group_lacks_quota_only_if_it_has_asked_for_a_worker_that_is_missing`,
+// `only_a_reported_wait_for_the_claim_of_a_template_is_a_lack_of_quota`.
 fn over_quota_since(group: &Members, lws: &Lws, cache: &Cache) -> Option<Timestamp> {
     let reported = lws.over_quota_since()?;
     let worker_sts = cache.worker_sts_of(&group.leader);
@@ -109,18 +110,19 @@ fn over_quota_since(group: &Members, lws: &Lws, cache: &Cache) -> Option<Timesta
     Some(asked.map_or(reported, |asked| asked.max(reported)))
 }
 
-/// The room that one LeaderWorkerSet lacks.
+/// The nodes and quota that one LeaderWorkerSet lacks.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Shortages {
-    /// The groups that lack room.
+    /// The groups that lack capacity.
     pub groups: Vec<Shortage>,
-    /// The time since which a ResourceQuota has rejected pods. A group whose leader is rejected
-    /// does not exist, and is not among the `groups`.
+    /// The time since which a ResourceQuota has rejected pods. If the quota rejects a leader, its
+    /// group does not exist, and is missing from `groups`.
     pub over_quota_since: Option<Timestamp>,
 }
 
 impl Shortages {
-    /// Finds the shortages of `lws`. It visits all groups only while a quota is exceeded.
+    /// Finds the groups of `lws` that lack capacity. Visits only unschedulable groups, unless a
+    /// quota is exceeded.
     pub fn observe(lws: &Lws, cache: &Cache) -> Self {
         let over_quota_since = lws.over_quota_since();
         let leaders: Vec<_> = match over_quota_since {
@@ -151,17 +153,19 @@ impl Shortages {
     }
 }
 
-/// The reason that a role is *starved*: a group waits for room, and none has its nodes.
+/// Why a role of a DisaggregatedSet has no scheduled group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum UnscheduledRole {
-    /// A group is [refused](Shortage), or has yielded.
+    /// A group lacks nodes or quota, or lws has deleted a group to reclaim its capacity.
     LacksCapacity,
-    /// A group is [queued](Placement::Queued). The queue decides who gets room that is freed.
+    /// A group waits in a [queue](Placement::Queued), such as Kueue's. The queue decides who gets
+    /// freed capacity.
     Queued,
 }
 
 impl UnscheduledRole {
-    /// Returns `None` unless `role` is starved.
+    /// Returns why `role` has no scheduled group. Returns `None` if it has one, or if no group is
+    /// waiting for capacity or in a queue.
     pub fn of(role: &Lws, cache: &Cache) -> Option<Self> {
         let mut lacks_capacity = role.exceeds_quota();
         let mut is_queued = false;

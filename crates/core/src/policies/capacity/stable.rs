@@ -1,5 +1,5 @@
-//! A new revision that fails gives way to the one that serves. See
-//! `docs/design/failing-revisions.md`.
+//! Decides when the old revision gets priority for capacity, because the new revision is failing.
+//! See `docs/design/failing-revisions.md`.
 
 use std::sync::Arc;
 
@@ -18,7 +18,8 @@ use crate::model::{
 use crate::status::conditions::{STALLED, availability, find_true};
 use crate::status::progress::DEADLINE_EXCEEDED;
 
-/// Returns whether the rollout of `lws` or of its DisaggregatedSet has stalled.
+/// Returns whether the rollout of `lws`, or of its DisaggregatedSet, has exceeded
+/// `progressDeadlineSeconds`.
 pub fn is_stalled(lws: &Lws, cache: &Cache) -> bool {
     let conditions = match RoleScope::of(lws, cache).role {
         Some((ds, _)) => &ds.status.conditions,
@@ -27,8 +28,8 @@ pub fn is_stalled(lws: &Lws, cache: &Cache) -> bool {
     find_true(conditions, STALLED).is_some_and(|it| it.reason == DEADLINE_EXCEEDED)
 }
 
-/// Returns whether the user has asked that a bad revision cost no old group, with
-/// `maxUnavailable: 0` and a progress deadline.
+/// Returns whether the set is configured to lose no old group to a bad revision. That takes
+/// `maxUnavailable: 0`, a `maxSurge` above 0, and `progressDeadlineSeconds`.
 pub fn protects_old_groups(lws: &Lws) -> bool {
     let spec = &lws.spec;
     let resolve =
@@ -38,108 +39,144 @@ pub fn protects_old_groups(lws: &Lws) -> bool {
         && resolve(spec.max_surge(), Round::Up) > Some(0)
 }
 
-/// The *stable revision* of a LeaderWorkerSet whose new revision has never worked, and is failing
-/// or stalled: the revision that has served last, unless that is failing too.
+/// The revision that a LeaderWorkerSet falls back to during a bad rollout: the one that was
+/// available most recently. A rollout is bad if the new revision has never been available, and is
+/// failing or stalled.
 ///
-/// Once its template is in use again, it gets a minute to recover, so that one failed pull of a
-/// spare ends no move.
-// Test: `spare_fails_one_pull_beside_a_mistyped_tag`.
+/// lws does not fall back to a revision that is failing too. If the stable revision starts to fail
+/// after its template was restored, it gets one minute to recover. One failed image pull therefore
+/// does not end a surge eviction.
+// Test: `surge_group_fails_one_pull_beside_a_mistyped_tag`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct StableRevision {
-    /// The key of that revision.
+    /// The key of the stable revision.
     pub revision: String,
     /// The key of the new revision.
     pub target: String,
-    /// The time from which the fault has lasted long enough to act on it.
+    /// The time from which lws may restore the stable template to add a missing group. Usually,
+    /// that is when the new revision will have been failing for one minute.
     pub due_at: Timestamp,
-    /// The time at which it has itself been failing for too long.
+    /// When the stable revision will have been failing for one minute. lws then stops using its
+    /// template.
     pub ends_at: Option<Timestamp>,
-    /// The leader workload has the template of the stable revision.
+    /// Whether the leaders' StatefulSet or Deployment has the template of the stable revision.
     pub is_in_use: bool,
-    /// Fewer of its groups than desired have had their answer from the scheduler, or the new groups
-    /// that it replaces have yet to go.
+    /// Whether the set needs the stable template, because stable groups are missing or new groups
+    /// have yet to be removed.
     pub lacks_groups: bool,
 }
 
 impl StableRevision {
-    /// Returns `None` unless `lws` has a stable revision.
+    /// Returns the stable revision of `lws`. Returns `None` unless all of these are true:
+    ///
+    /// - The set is configured to [protect its old groups](protects_old_groups).
+    /// - The new revision has never been available, and is failing or stalled.
+    /// - The stable template is already restored, or else the stable revision is not failing and
+    ///   the set has no `partition`.
+    /// - No other revision that has been available still has a group.
     pub fn observe(lws: &Lws, cache: &Cache) -> Option<Self> {
         if !protects_old_groups(lws) {
             return None;
         }
         let target = latest_revision(lws, cache)?.key();
         let revision = lws.status.ever_available_revisions.first()?;
-        if lws.was_ever_available(target) {
-            return None;
-        }
         let is_in_use = cache.leader_workload(lws)?.label(label::REVISION) == revision;
-        if !is_in_use && (lws.spec.partition() > 0 || lws.is_failing(revision)) {
-            return None;
-        }
-        // A pause clears the condition `Stalled`, but must not end the use of the stable template.
+        // A pause clears the `Stalled` condition. If the stable template is in use, treat a paused
+        // rollout as stalled, so that the template stays.
         let is_paused = state::is_lws_paused(&lws.meta);
         let is_stalled = is_stalled(lws, cache) || (is_paused && is_in_use);
-        if !is_stalled && !lws.is_failing(target) {
+
+        let is_bad = !lws.was_ever_available(target) && (is_stalled || lws.is_failing(target));
+        let cannot_restore = !is_in_use && (lws.spec.partition() > 0 || lws.is_failing(revision));
+        if !is_bad || cannot_restore || runs_other_available_revision(revision, lws, cache) {
             return None;
         }
-        let needed = lws.spec.replicas();
-        let (mut groups, mut has_new_group) = (0, false);
-        for leader in cache.leaders_of(lws.key()) {
-            let key = leader.meta.label(label::REVISION);
-            if key == revision {
-                // An Ordinal surge group makes up for a missing index only while it serves.
-                // Tests: `crashed_group_returns_beside_a_hang_after_old_failures`,
-                // `bad_rollout_and_undo_while_a_node_is_away`.
-                let is_surge =
-                    !leader.is_hash() && leader.meta.group_index() >= Some(unsigned(needed));
-                let is_in_transit = cache.members(leader).placement(lws).is_in_transit();
-                groups += i32::from(if is_surge {
-                    Health::of_leader(leader) == Health::Serving
-                } else {
-                    leader.is_exhausted() || !is_in_transit
-                });
-            } else if lws.was_ever_available(key) {
-                // Returning to one of two revisions that serve would replace the other.
-                return None;
-            } else {
-                has_new_group |= !leader.meta.is_terminating();
-            }
-        }
-        let lacks_groups = if is_in_use {
-            needed == 0 || groups < needed || has_new_group
+
+        let rollout = if is_in_use {
+            BadRollout::Reverted
         } else if is_stalled || is_paused {
-            // A stopped rollout adds old groups by itself. It does not bring back one that it has
-            // replaced. Test: `hang_while_the_old_group_restarts`.
-            needed > 0 && has_new_group && !has_ever_available_group(lws, cache)
-        } else if needed == 0 {
-            // Without any group, Kubernetes would regard the rollout as complete.
-            // Test: `old_revision_returns_from_0_replicas_beside_a_mistyped_tag`.
-            true
-        } else if is_loading(target, lws, cache) {
-            // An old group that is only being recreated is no reason to discard a new group that
-            // has its own nodes, and may be almost ready.
-            // Test: `new_group_finishes_its_third_start_while_the_old_group_restarts`.
-            requested_groups(revision, lws, cache) < needed
+            BadRollout::Halted
         } else {
-            groups < needed
+            BadRollout::Running
         };
         let after_a_minute = |key| lws.failing_since(key)?.checked_add(ROLLOUT_TOLERANCE).ok();
         Some(Self {
             revision: revision.clone(),
             target: target.to_owned(),
-            due_at: if is_stalled || needed == 0 {
+            due_at: if is_stalled || lws.spec.replicas() == 0 {
                 Timestamp::MIN
             } else {
                 after_a_minute(target)?
             },
             ends_at: after_a_minute(revision),
             is_in_use,
-            lacks_groups,
+            lacks_groups: lacks_groups(rollout, revision, target, lws, cache),
         })
     }
 }
 
-/// Returns the revision of the spec, once a reconcile has stored it.
+/// The state of a rollout whose new revision is failing or stalled.
+#[derive(Clone, Copy)]
+enum BadRollout {
+    /// lws has restored the old (stable) template.
+    Reverted,
+    /// The new template is applied, but the rollout is stalled or paused.
+    Halted,
+    /// The new template is applied, and the rollout continues.
+    Running,
+}
+
+/// Returns whether the set needs the template of its old `stable` revision to get enough groups.
+fn lacks_groups(rollout: BadRollout, stable: &str, target: &str, lws: &Lws, cache: &Cache) -> bool {
+    let replicas = lws.spec.replicas();
+    let (old, new): (Vec<_>, Vec<_>) = cache
+        .leaders_of(lws.key())
+        .partition(|leader| leader.meta.label(label::REVISION) == stable);
+    let present = count(old.iter().filter(|it| counts_as_replica(it, lws, cache)));
+    let has_new_group = new.iter().any(|leader| !leader.meta.is_terminating());
+    match rollout {
+        BadRollout::Reverted => replicas == 0 || present < unsigned(replicas) || has_new_group,
+        // A stalled or paused rollout adds old groups by itself, but does not bring back a group
+        // that it has replaced. So restore the old template only if no old group is left.
+        // Test: `hang_while_the_old_group_restarts`.
+        BadRollout::Halted => replicas > 0 && has_new_group && old.is_empty(),
+        // At 0 replicas, keep the old template. Kubernetes would otherwise regard the rollout as
+        // complete.
+        // Test: `old_revision_returns_from_0_replicas_beside_a_mistyped_tag`.
+        BadRollout::Running if replicas == 0 => true,
+        // A new group is loading on its own nodes, and may be almost ready. Do not discard it for
+        // an old group that is only being recreated.
+        // Test: `new_group_finishes_its_third_start_while_the_old_group_restarts`.
+        BadRollout::Running if is_loading(target, lws, cache) => {
+            requested_groups(stable, lws, cache) < replicas
+        }
+        BadRollout::Running => present < unsigned(replicas),
+    }
+}
+
+/// Returns whether the group of `leader` counts toward `spec.replicas`: the scheduler has tried its
+/// pods, or it has exceeded `maxGroupRestarts` and is meant to stay down.
+fn counts_as_replica(leader: &Arc<Pod>, lws: &Lws, cache: &Cache) -> bool {
+    // An Ordinal surge group makes up for a missing index only while it serves.
+    // Tests: `crashed_group_returns_beside_a_hang_after_old_failures`,
+    // `bad_rollout_and_undo_while_a_node_is_away`.
+    if !leader.is_hash() && leader.meta.group_index() >= Some(unsigned(lws.spec.replicas())) {
+        return Health::of_leader(leader) == Health::Serving;
+    }
+    leader.is_exhausted() || !cache.members(leader).placement(lws).is_in_transit()
+}
+
+/// Returns whether a revision other than `stable` has been available and still has a group.
+/// Restoring the template of `stable` would replace that group.
+fn runs_other_available_revision(stable: &str, lws: &Lws, cache: &Cache) -> bool {
+    cache
+        .leaders_of(lws.key())
+        .map(|leader| leader.meta.label(label::REVISION))
+        .any(|key| key != stable && lws.was_ever_available(key))
+}
+
+/// Returns the newest ControllerRevision of `lws`. It matches the spec once the set has been
+/// reconciled.
 fn latest_revision<'a>(lws: &'a Lws, cache: &'a Cache) -> Option<&'a Arc<Revision>> {
     cache
         .revisions_of(lws.key())
@@ -147,16 +184,17 @@ fn latest_revision<'a>(lws: &'a Lws, cache: &'a Cache) -> Option<&'a Arc<Revisio
         .max_by_key(|revision| revision.number)
 }
 
-/// Returns whether a group of `revision` has all its nodes, and no container that cannot start.
+/// Returns whether some group of `revision` is scheduled, and has no container that fails to start.
 fn is_loading(revision: &str, lws: &Lws, cache: &Cache) -> bool {
     cache
         .leaders_of(lws.key())
         .filter(|leader| leader.meta.label(label::REVISION) == revision)
         .map(|leader| cache.members(leader))
-        .any(|group| group.placement(lws).has_nodes() && !group.pods().any(Pod::cannot_start))
+        .any(|group| group.placement(lws).is_scheduled() && !group.pods().any(Pod::cannot_start))
 }
 
-/// Counts the groups that the leader workload keeps, or recreates, on the old `revision`.
+/// Returns how many groups the leaders' StatefulSet or Deployment is configured to keep on the old
+/// `revision`.
 fn requested_groups(revision: &str, lws: &Lws, cache: &Cache) -> i32 {
     match lws.spec.group_identity() {
         GroupIdentity::Ordinal => cache.stateful_set(lws.key()).map_or(0, |sts| sts.partition),
@@ -169,13 +207,9 @@ fn requested_groups(revision: &str, lws: &Lws, cache: &Cache) -> i32 {
     }
 }
 
-fn has_ever_available_group(lws: &Lws, cache: &Cache) -> bool {
-    let mut leaders = cache.leaders_of(lws.key());
-    leaders.any(|it| lws.was_ever_available(it.meta.label(label::REVISION)))
-}
-
-/// Returns the time from which a group of a revision that has worked lacks room, in `lws` or in
-/// another child of its DisaggregatedSet. An Ordinal index that cannot return needs it for a spare.
+/// Returns the time from which an old group lacks capacity, in `lws` or in another child of its
+/// DisaggregatedSet. A group is old if its revision has been available. An Ordinal group whose
+/// replacement is blocked counts too, because it needs capacity for a surge group.
 pub fn old_group_lacks_capacity_at(lws: &Lws, cache: &Cache) -> Option<Timestamp> {
     if cache
         .leaders_of(lws.key())
@@ -183,8 +217,9 @@ pub fn old_group_lacks_capacity_at(lws: &Lws, cache: &Cache) -> Option<Timestamp
     {
         return None;
     }
-    // An old revision loses its priority only if it was already failing when the new template was
-    // applied. Test: `hung_group_releases_its_nodes_unless_the_old_revision_failed_first`.
+    // Ignore an old revision that was already failing when the new template was applied, because
+    // the new template may repair it.
+    // Test: `hung_group_releases_its_nodes_unless_the_old_revision_failed_first`.
     let applied = latest_revision(lws, cache).and_then(|it| it.meta.creation_timestamp);
     let mut times = Vec::new();
     for set in cache
@@ -196,11 +231,12 @@ pub fn old_group_lacks_capacity_at(lws: &Lws, cache: &Cache) -> Option<Timestamp
             set.was_ever_available(key)
                 && !was_applied_after_failure(applied, set.failing_since(key))
         };
-        // In the set itself, the quota may only reject a further new group.
+        // If `lws` itself exceeds a quota, the rejected pod may belong to a new group. So count the
+        // quota only if old groups are missing.
         // Test: `slow_load_is_not_failing_while_a_quota_rejects_only_new_groups`.
         let lacks_quota = || {
             let old = cache.leaders_of(set.key()).filter(|it| is_old(it));
-            let placed = old.filter(|it| cache.members(it).placement(set).has_nodes());
+            let placed = old.filter(|it| cache.members(it).placement(set).is_scheduled());
             set.key() != lws.key()
                 || (protects_old_groups(set) && count(placed) < unsigned(set.spec.replicas()))
         };
@@ -217,29 +253,34 @@ pub fn old_group_lacks_capacity_at(lws: &Lws, cache: &Cache) -> Option<Timestamp
     times.into_iter().min()
 }
 
-/// Returns whether the child `new` may be the [fix](was_applied_after_failure) of the child `old`,
-/// or its undo.
+/// Returns whether the DisaggregatedSet child `new` may repair the failing child `old`. That is so
+/// if `new` was created after `old` began to fail, or if the user has rolled back from `old` to
+/// `new`.
 pub fn follows_failure_of(new: &Lws, old: &Lws) -> bool {
     let (applied, since) = (new.meta.creation_timestamp, old.role_failing_since());
     was_applied_after_failure(applied, since)
         || (since.is_some() && was_rolled_back(old.meta.creation_timestamp, applied))
 }
 
-/// Returns whether the revision of the DisaggregatedSet's `child` is *set aside*: it has a
-/// stable revision, and a role without a ready group that is failing, refused or stalled.
-/// Its groups then give way to those of the stable revision, even if they are ready.
+/// Returns whether the revision of a DisaggregatedSet's `child` has an unusable role, while an
+/// earlier revision in the same slice could serve. A role is unusable if it has no ready group, and
+/// is failing, is stalled or lacks capacity.
+///
+/// The earlier revision may then reclaim capacity even from the ready groups of `child`, because
+/// they serve nothing without that role.
 pub fn has_unusable_role(child: &Lws, cache: &Cache) -> bool {
-    let is_out = |role: &Lws| {
+    let is_unusable = |role: &Lws| {
         role.status.ready_replicas == 0
             && (role.role_failing_since().is_some()
                 || (!role.was_role_ever_available() && is_stalled(role, cache))
                 || UnscheduledRole::of(role, cache) == Some(UnscheduledRole::LacksCapacity))
     };
-    roles(child, cache).any(is_out) && stable_roles(child, cache).next().is_some()
+    required_roles(child, cache).any(is_unusable) && stable_roles(child, cache).next().is_some()
 }
 
-/// Returns whether a role of the stable revision went down during the rollout, and `group` has got
-/// its nodes since. If every other new role has worked, the group is about to end that outage.
+/// Returns whether the new `group` may have taken the nodes of an old role: that role went down
+/// during the rollout, before `group` was scheduled. Returns false if all other new roles have been
+/// available, because `group` is then about to end the outage.
 // Test: `old_role_crashes_twice_beside_a_hang_on_a_full_pool`.
 pub(super) fn took_nodes_of_old_role(group: &Members, child: &Lws, cache: &Cache) -> bool {
     let pending = child.meta.creation_timestamp..=group.placed_at();
@@ -248,12 +289,13 @@ pub(super) fn took_nodes_of_old_role(group: &Members, child: &Lws, cache: &Cache
         old.status.ready_replicas == 0 && pending.contains(&since)
     };
     stable_roles(child, cache).any(went_down)
-        && roles(child, cache)
+        && required_roles(child, cache)
             .any(|role| role.key() != child.key() && !role.was_role_ever_available())
 }
 
-/// Lists the roles of the earlier revisions in the slice of `child` that could serve again: every
-/// role has replicas and has worked, and `child` is the fix of none.
+/// Lists the roles of each earlier revision in the slice of `child` that could serve again. Every
+/// role of such a revision has replicas, has been available, and did not fail before `child` was
+/// applied.
 fn stable_roles<'a>(child: &'a Lws, cache: &'a Cache) -> impl Iterator<Item = &'a Lws> {
     let is_intact = move |role: &Lws| {
         role.spec.replicas() > 0
@@ -261,23 +303,26 @@ fn stable_roles<'a>(child: &'a Lws, cache: &'a Cache) -> impl Iterator<Item = &'
             && !follows_failure_of(child, role)
     };
     cache.peers_of(child).filter(move |old| {
-        shares(ds_label::SLICE, old, child)
-            && !shares(ds_label::REVISION, old, child)
+        has_same_label(ds_label::SLICE, old, child)
+            && !has_same_label(ds_label::REVISION, old, child)
             && old.meta.creation_timestamp < child.meta.creation_timestamp
             && is_intact(old)
-            && roles(old, cache).all(is_intact)
+            && required_roles(old, cache).all(is_intact)
     })
 }
 
-/// Lists the required roles of the slice and revision of `child`.
-pub(super) fn roles<'a>(child: &'a Lws, cache: &'a Cache) -> impl Iterator<Item = &'a Lws> {
+/// Lists the roles that have the same slice and revision as `child`, except those of size 0.
+pub(super) fn required_roles<'a>(
+    child: &'a Lws,
+    cache: &'a Cache,
+) -> impl Iterator<Item = &'a Lws> {
     cache.peers_of(child).filter(move |it| {
-        shares(ds_label::SLICE, it, child)
-            && shares(ds_label::REVISION, it, child)
+        has_same_label(ds_label::SLICE, it, child)
+            && has_same_label(ds_label::REVISION, it, child)
             && it.full_size() > 0
     })
 }
 
-fn shares(key: &str, one: &Lws, other: &Lws) -> bool {
+fn has_same_label(key: &str, one: &Lws, other: &Lws) -> bool {
     one.meta.label(key) == other.meta.label(key)
 }

@@ -82,7 +82,7 @@ fn exclusive_group_is_confined_once_its_leader_is_bound() {
 }
 
 #[test]
-fn group_whose_leader_is_terminating_lacks_no_room() {
+fn group_whose_leader_is_terminating_lacks_no_capacity() {
     let lws = demo().size(2).build();
     let cache = with_worker(&lws, unschedulable(worker("demo", 0, 1), ""));
     let mut members = cache.members(cache.pod(&key("demo-0")).unwrap());
@@ -120,7 +120,7 @@ fn group_lacks_quota_only_if_it_has_asked_for_a_worker_that_is_missing() {
 }
 
 #[test]
-fn only_a_group_that_cannot_start_or_has_never_worked_cannot_serve() {
+fn only_a_group_that_cannot_start_or_was_never_available_cannot_serve() {
     let new = json!({});
     let was_available = json!({"everAvailableRevisions": ["v1"]});
     let stalled = |status: &Value| {
@@ -159,15 +159,19 @@ fn only_a_group_that_cannot_start_or_has_never_worked_cannot_serve() {
 }
 
 #[test]
-fn group_whose_leader_crashes_cannot_serve_unless_its_revision_has_worked() {
-    for (working, expected) in [("v0", true), ("v1", false)] {
-        let status = json!({"everAvailableRevisions": [working]});
+fn group_whose_leader_crashes_cannot_serve_unless_its_revision_was_available() {
+    for (available, expected) in [("v0", true), ("v1", false)] {
+        let status = json!({"everAvailableRevisions": [available]});
         let lws = demo().size(2).status(status).build();
         let cache = with_worker(&lws, worker("demo", 0, 1).on_node("b").ready());
         let mut members = cache.members(cache.pod(&key("demo-0")).unwrap());
         let unready = leader("demo", 0).size(2).revision("v1").unready();
         members.leader = waiting(unready, "CrashLoopBackOff").shared();
-        assert_eq!(cannot_serve(&members, &lws, &cache), expected, "{working}");
+        assert_eq!(
+            cannot_serve(&members, &lws, &cache),
+            expected,
+            "{available}"
+        );
     }
 }
 
@@ -214,7 +218,7 @@ fn pools_compete_if_they_share_a_node_and_a_resource() {
 }
 
 #[test]
-fn pod_that_its_volume_holds_back_wants_no_room() {
+fn pod_that_its_volume_holds_back_demands_no_capacity() {
     let lws = demo().size(2).build();
     for (message, wants_capacity) in [
         ("1 Insufficient nvidia.com/gpu", true),
@@ -234,7 +238,7 @@ fn pod_that_its_volume_holds_back_wants_no_room() {
 }
 
 #[test]
-fn every_idle_group_occupies_room_while_a_quota_is_exceeded() {
+fn every_non_serving_group_occupies_capacity_while_a_quota_is_exceeded() {
     for (exceeded, expected) in [("True", true), ("False", false)] {
         let condition = json!({
             "type": "QuotaExceeded", "status": exceeded, "reason": "r", "message": "",
@@ -278,7 +282,7 @@ fn only_a_reported_wait_for_the_claim_of_a_template_is_a_lack_of_quota() {
 }
 
 #[test]
-fn group_without_a_node_is_idle_only_while_its_quota_is_wanted() {
+fn group_without_a_node_occupies_capacity_only_while_a_quota_is_exceeded() {
     for (conditions, expected) in [("", None), ("QuotaExceeded=True", Some(true))] {
         let status = json!({"conditions": parse_conditions(conditions)});
         let lws = demo().size(2).status(status).build();

@@ -1,8 +1,9 @@
-//! Reconciles the PodDisruptionBudgets that enforce `disruptionPolicy`, for both kinds of set.
+//! Reconciles the PodDisruptionBudgets that enforce `disruptionPolicy`. A LeaderWorkerSet has one
+//! budget, and a DisaggregatedSet has one for each role.
 //!
-//! [`DisruptionBudgets`] is the snapshot. `coverage` classifies the budget of each scope, `writes`
-//! decides what to change, `step` builds those writes, and `update_condition` reports the result.
-//! `scope` computes the spec of a budget, and `user_budgets` the pods that it must not select. See
+//! [`DisruptionBudgets`] is the snapshot. `coverage` classifies each budget, `writes` decides what
+//! to change, `step` builds those writes, and `update_condition` reports the result. `scope`
+//! computes the spec of a budget, and `user_budgets` finds the pods that it must not select. See
 //! `docs/design/evictions.md`.
 
 mod scope;
@@ -17,7 +18,7 @@ use k8s_openapi::api::policy::v1::PodDisruptionBudgetSpec;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::names::{ds_label, label};
 
-use self::scope::Scope;
+use self::scope::BudgetScope;
 use self::user_budgets::UserBudgets;
 use crate::cache::Cache;
 use crate::model::availability::until_next;
@@ -37,21 +38,21 @@ pub const DISRUPTION_PROTECTED: &str = "DisruptionProtected";
 /// The reason of [`DISRUPTION_PROTECTED`] if the policy is enforced as specified.
 pub const BUDGET_MANAGED: &str = "BudgetManaged";
 
-/// The PodDisruptionBudgets that an *owner*, a LeaderWorkerSet or a DisaggregatedSet, needs, and
-/// the existing ones that may select its pods.
+/// The PodDisruptionBudgets that a LeaderWorkerSet or DisaggregatedSet (the `owner`) needs, and the
+/// existing budgets that may select its pods.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DisruptionBudgets {
     owner_kind: Kind,
     owner: Meta,
-    /// Scopes by the name of their budget.
-    scopes: BTreeMap<String, Scope>,
+    /// The groups that each needed budget covers, by the name of the budget.
+    scopes: BTreeMap<String, BudgetScope>,
     /// The budgets that the owner controls, by name.
     owned: BTreeMap<Arc<str>, Arc<Pdb>>,
-    /// The other budgets of the namespace. Empty if there is no scope.
+    /// The other budgets of the namespace. Not read if the owner needs no budget.
     others: Vec<Arc<Pdb>>,
 }
 
-/// The budget that a scope currently has.
+/// Which PodDisruptionBudget currently covers the pods of a LeaderWorkerSet or role.
 enum Coverage<'a> {
     Missing(UserBudgets<'a>),
     Owned(&'a Pdb, UserBudgets<'a>),
@@ -59,13 +60,13 @@ enum Coverage<'a> {
     Orphaned(&'a Pdb),
     /// The budget of a deleted owner with the same name awaits garbage collection.
     Leftover,
-    /// Users' budgets select every pod, which leaves none for the controller's.
+    /// The user's own budgets select every pod, so lws needs no budget.
     UserProvided(UserBudgets<'a>),
-    /// An unrelated budget has the name.
+    /// An unrelated budget has the name that lws needs.
     NameConflict,
 }
 
-/// A write that the budgets of an owner need.
+/// A write to one of a set's PodDisruptionBudgets.
 pub(crate) enum PdbWrite<'a> {
     /// Creates the budget with this name and these labels.
     Create(
@@ -73,53 +74,37 @@ pub(crate) enum PdbWrite<'a> {
         &'a BTreeMap<String, String>,
         PodDisruptionBudgetSpec,
     ),
-    /// Checks that the cached owner is current. It precedes each adoption.
+    /// Checks with the API server that the cached owner is still current. Precedes each adoption.
     CheckOwner,
     Adopt(&'a Pdb),
     Update(&'a Pdb, PodDisruptionBudgetSpec),
     Delete(&'a Pdb),
 }
 
-impl<'a> PdbWrite<'a> {
-    fn update(pdb: &'a Pdb, desired: PodDisruptionBudgetSpec) -> Option<Self> {
-        if pdb.spec.unpack() == desired {
-            return None;
-        }
-        Some(Self::Update(pdb, desired))
-    }
-
-    fn delete(pdb: &'a Pdb) -> Option<Self> {
-        if pdb.meta.is_terminating() {
-            return None;
-        }
-        Some(Self::Delete(pdb))
-    }
-}
-
 impl DisruptionBudgets {
-    /// Reads the state of a LeaderWorkerSet. Returns `None` if it neither has nor needs a budget.
+    /// Reads the budgets of a LeaderWorkerSet. Returns `None` if it neither has nor needs one.
     pub(crate) fn for_lws(lws: &Arc<Lws>, cache: &Cache) -> Option<Self> {
         let controller = lws.meta.controller_ref.as_ref();
         let is_child = controller.is_some_and(|owner| owner.kind == Kind::DisaggregatedSet.name());
         let mut scopes = BTreeMap::new();
-        // The budgets of a DisaggregatedSet cover its children. Test:
-        // `child_of_a_disaggregated_set_has_no_pdb_of_its_own`.
+        // A child of a DisaggregatedSet gets no budget, because the budget of its role covers it.
+        // Test: `child_of_a_disaggregated_set_has_no_pdb_of_its_own`.
         if !is_child && let Some(policy) = &lws.spec.disruption_policy {
             let labels = string_map([(label::NAME, &lws.key().name)]);
-            let scope = Scope::observe("", policy, labels, vec![lws.clone()], cache);
+            let scope = BudgetScope::observe("", policy, labels, vec![lws.clone()], cache);
             scopes.insert(format!("{}-groups", lws.key().name), scope);
         }
         Self::new(Kind::LeaderWorkerSet, &lws.meta, scopes, cache)
     }
 
-    /// Reads the state of a DisaggregatedSet. Returns `None` if it neither has nor needs a budget.
+    /// Reads the budgets of a DisaggregatedSet. Returns `None` if it neither has nor needs one.
     pub(crate) fn for_ds(ds: &Ds, cache: &Cache) -> Option<Self> {
         let name = &*ds.key().name;
         let mut roles = BTreeMap::new();
         for lws in cache.children_of(ds.key()) {
-            // If a child is being deleted, it is left out, because its groups are going away. The
-            // budget of a removed role is therefore deleted with its last child. Test:
-            // `removed_role_keeps_its_budget_while_it_has_children`.
+            // Skip a terminating LeaderWorkerSet, because its groups are going away. The budget of
+            // a removed role is therefore deleted with the role's last LeaderWorkerSet.
+            // Test: `removed_role_keeps_its_budget_while_it_has_children`.
             if let Some(policy) = ds.disruption_policy_of(lws)
                 && !lws.meta.is_terminating()
             {
@@ -131,7 +116,7 @@ impl DisruptionBudgets {
         let mut scopes = BTreeMap::new();
         for (role, (policy, children)) in roles {
             let labels = string_map([(ds_label::NAME, name), (ds_label::ROLE, role)]);
-            let scope = Scope::observe(role, policy, labels, children, cache);
+            let scope = BudgetScope::observe(role, policy, labels, children, cache);
             scopes.insert(format!("{name}-{role}-groups"), scope);
         }
         Self::new(Kind::DisaggregatedSet, &ds.meta, scopes, cache)
@@ -140,7 +125,7 @@ impl DisruptionBudgets {
     fn new(
         owner_kind: Kind,
         owner: &Meta,
-        scopes: BTreeMap<String, Scope>,
+        scopes: BTreeMap<String, BudgetScope>,
         cache: &Cache,
     ) -> Option<Self> {
         let owned: BTreeMap<_, _> = cache
@@ -177,14 +162,14 @@ impl DisruptionBudgets {
         Reference::of(self.owner_kind, &self.owner)
     }
 
-    /// Classifies the budget of `scope`, which is to have this `name`.
+    /// Finds out which budget covers the pods of `scope`. `name` is the name for lws's own budget.
     ///
-    /// Orphans and leftovers are checked first, because they also select the pods and would be
-    /// mistaken for a user's budget. If users' budgets select every pod, they take precedence over
-    /// the owned budget, which is then deleted.
+    /// An orphaned budget, or one of a deleted set, is checked first, because it would be mistaken
+    /// for a user's budget. If the user's budgets select every pod, they take precedence, and lws
+    /// deletes its own.
     // Tests: `repairs_only_its_own_pdb_and_adopts_only_an_orphan`,
     // `own_pdb_is_deleted_if_a_users_pdb_selects_all_pods`.
-    fn coverage<'a>(&'a self, name: &str, scope: &'a Scope) -> Coverage<'a> {
+    fn coverage<'a>(&'a self, name: &str, scope: &'a BudgetScope) -> Coverage<'a> {
         let same_name = self.others.iter().find(|pdb| *pdb.meta.key.name == *name);
         if let Some(pdb) = same_name {
             let is_labeled = scope
@@ -213,8 +198,8 @@ impl DisruptionBudgets {
         }
     }
 
-    /// Decides on the writes. `replicas` maps a role to its desired groups in all slices, if they
-    /// are known.
+    /// Returns the budgets to create, adopt, update or delete. `replicas` returns the desired
+    /// number of groups of a role in all slices, or `None` if that is unknown.
     pub(crate) fn writes(
         &self,
         replicas: impl Fn(&str) -> Option<u32>,
@@ -235,9 +220,9 @@ impl DisruptionBudgets {
                 }
                 Coverage::Owned(pdb, users) => {
                     needed.insert(name.as_str());
-                    // While the desired size is unknown, the last limit stays in force.
-                    if let Some(spec) = desired(&users) {
-                        writes.extend(PdbWrite::update(pdb, spec));
+                    // While the desired number of groups is unknown, leave the budget unchanged.
+                    if let Some(spec) = desired(&users).filter(|spec| pdb.spec.unpack() != *spec) {
+                        writes.push(PdbWrite::Update(pdb, spec));
                     }
                 }
                 Coverage::Orphaned(pdb) => {
@@ -248,14 +233,15 @@ impl DisruptionBudgets {
         }
         let obsolete = self
             .managed()
-            .filter(|pdb| !needed.contains(&*pdb.meta.key.name));
-        writes.extend(obsolete.filter_map(PdbWrite::delete));
-        // The watch events of these writes trigger the reconcile that does the rest.
+            .filter(|pdb| !needed.contains(&*pdb.meta.key.name) && !pdb.meta.is_terminating());
+        writes.extend(obsolete.map(PdbWrite::Delete));
+        // Limit the writes per reconcile. Their watch events trigger another reconcile for the
+        // rest.
         writes.truncate(BATCH_SIZE);
         writes
     }
 
-    /// Returns the delay until a budget can change without an event.
+    /// Returns the delay until a budget may need an update that no watch event triggers.
     pub(crate) fn requeue_after(&self, now: Timestamp) -> Option<Duration> {
         let scopes = self.scopes.values();
         until_next(scopes.flat_map(|scope| scope.slices.deadlines()), now)
@@ -275,7 +261,6 @@ impl DisruptionBudgets {
         })
     }
 
-    /// Builds the step that carries out `write`.
     pub(crate) fn step(&self, write: PdbWrite<'_>) -> Step {
         let kind = Kind::PodDisruptionBudget;
         let (pdb, step) = match write {
@@ -326,8 +311,8 @@ impl DisruptionBudgets {
         Event::warning(self.reference(), reason, action, note)
     }
 
-    /// Returns the condition reason and message of the least protected scope, or `None` if there is
-    /// no scope.
+    /// Returns the reason and message of the `DisruptionProtected` condition. If the set has
+    /// several budgets, the worst state is reported. Returns `None` if the set needs no budget.
     fn protection(&self) -> Option<(Protection, String)> {
         self.scopes
             .iter()
@@ -335,7 +320,7 @@ impl DisruptionBudgets {
             .min()
     }
 
-    fn protection_of(&self, name: &str, scope: &Scope) -> (Protection, String) {
+    fn protection_of(&self, name: &str, scope: &BudgetScope) -> (Protection, String) {
         if budget_spec::min_available(&scope.policy, 0).is_none() {
             let message = "disruptionPolicy allows a number or percentage in at most one field";
             return (Protection::InvalidPolicy, message.to_owned());
@@ -384,9 +369,10 @@ impl DisruptionBudgets {
     }
 }
 
-/// Returns whether the stored `pdb` selects a pod of a user's budget, or misses one that is left
-/// for it. The groups that it leaves out by key do not count, because those change all the time.
-fn has_wrong_selector(pdb: &Pdb, scope: &Scope, users: &UserBudgets<'_>) -> bool {
+/// Returns whether lws's own `pdb` selects a pod that a user's budget selects too, or misses a pod
+/// that it should select. Groups that the selector omits by `group-key` are ignored, because that
+/// list changes all the time.
+fn has_wrong_selector(pdb: &Pdb, scope: &BudgetScope, users: &UserBudgets<'_>) -> bool {
     let Some(selector) = pdb.selector() else {
         return true;
     };
@@ -419,13 +405,7 @@ impl Protection {
 
     /// Returns whether `disruptionPolicy` does not apply in full until the user changes something.
     fn ignores_policy(self) -> bool {
-        matches!(
-            self,
-            Self::InvalidPolicy
-                | Self::NameConflict
-                | Self::BudgetConflict
-                | Self::BudgetUserProvided
-        )
+        !matches!(self, Self::BudgetPending | Self::BudgetManaged)
     }
 }
 
@@ -433,7 +413,8 @@ fn name_conflict(name: &str) -> String {
     format!("PodDisruptionBudget {name} already exists and is not controlled by this set")
 }
 
-/// Updates [`DISRUPTION_PROTECTED`]. Returns a warning if it changed and the policy is ignored.
+/// Updates the `DisruptionProtected` condition. Returns a warning event if the condition has
+/// changed, and `disruptionPolicy` does not apply in full.
 pub(crate) fn update_condition(
     budgets: Option<&DisruptionBudgets>,
     conditions: &mut Vec<Condition>,

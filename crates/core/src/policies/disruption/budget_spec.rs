@@ -24,9 +24,10 @@ pub(crate) fn min_available(policy: &DisruptionPolicy, replicas: u32) -> Option<
 
 /// The pods that a budget selects.
 pub(crate) struct Selection<'a> {
-    /// The labels that they all have.
+    /// The labels that all selected pods have.
     pub labels: &'a StringMap,
-    /// The names of their LeaderWorkerSets, or an empty list for any.
+    /// The names of the selected LeaderWorkerSets. If empty, the selector does not restrict the
+    /// names.
     pub sets: Vec<&'a str>,
     pub members: SelectedMembers,
     pub groups: SelectedGroups<'a>,
@@ -34,14 +35,14 @@ pub(crate) struct Selection<'a> {
 
 /// The groups that a budget selects, by their `group-key` label.
 pub(crate) enum SelectedGroups<'a> {
-    /// These groups, of which there is at least one.
+    /// Only the listed groups. The list is never empty.
     Only(BTreeSet<&'a str>),
-    /// All other groups, including future ones.
+    /// All groups except the listed ones, including groups that are created later.
     AllBut(BTreeSet<&'a str>),
 }
 
 impl SelectedGroups<'_> {
-    /// Returns whether the group with this `key` is one of them.
+    /// Returns whether the budget selects the group with this `group-key` label.
     pub fn includes(&self, key: &str) -> bool {
         match self {
             Self::Only(keys) => keys.contains(key),
@@ -59,7 +60,7 @@ pub(crate) enum SelectedMembers {
 }
 
 impl SelectedMembers {
-    /// Returns whether `pod` is one of them.
+    /// Returns whether the budget selects this kind of pod (leader or worker).
     pub fn includes(self, pod: &Pod) -> bool {
         match self {
             Self::All => true,
@@ -68,7 +69,7 @@ impl SelectedMembers {
         }
     }
 
-    /// Returns their number in a group of `size` pods.
+    /// Returns how many pods the budget selects in a group of `size` pods.
     pub fn count(self, size: u32) -> u32 {
         match self {
             Self::All => size.max(1),
@@ -80,8 +81,9 @@ impl SelectedMembers {
 
 /// Builds the spec of a budget that keeps `min_pods` of the selected pods healthy.
 ///
-/// It always has an absolute `minAvailable`. For any other form, Kubernetes sums the replicas of
-/// the existing pods' controllers, which includes surge groups and misses a workload without pods.
+/// The spec always uses an absolute `minAvailable`. For a percentage or `maxUnavailable`,
+/// Kubernetes sums the replicas of the existing pods' controllers. That sum includes surge groups,
+/// and misses a StatefulSet that has no pods.
 pub(crate) fn spec(selection: &Selection<'_>, min_pods: u32) -> PodDisruptionBudgetSpec {
     let mut expressions = Vec::new();
     if !selection.sets.is_empty() {
@@ -124,7 +126,6 @@ fn requirement(key: &str, operator: &str, values: &[&str]) -> LabelSelectorRequi
     }
 }
 
-/// Builds a PodDisruptionBudget.
 pub(crate) fn pdb(
     name: &str,
     labels: &StringMap,

@@ -28,15 +28,16 @@ use crate::model::{
 use crate::plan::events::{Action, Event, Reference};
 use crate::plan::ownership::has_foreign_workload;
 
-/// The pod age up to which an eviction may be a retry that was meant for the previous pod of the
-/// same name. `kubectl drain` retries every 5 s.
+/// If a pod is younger than this, its eviction may be a retry that was meant for the previous pod
+/// with the same name. `kubectl drain` retries every 5 s.
 const RETRY_WINDOW: SignedDuration = SignedDuration::from_secs(30);
-/// The age up to which a pod [is new](is_new).
+/// How long after a pod's creation an eviction may wait for the cache and the controllers to catch
+/// up.
 const NEW_POD_AGE: SignedDuration = SignedDuration::from_secs(30);
 /// The reason of the event for an eviction that a PodDisruptionBudget refuses.
 pub const EVICTION_REFUSED: &str = "EvictionRefused";
 
-/// An eviction to admit.
+/// A request to the Eviction API, with the facts that the webhook has gathered for it so far.
 #[derive(Clone, Debug, Default)]
 pub struct EvictionRequest {
     /// The namespace and name of the pod to evict.
@@ -46,34 +47,38 @@ pub struct EvictionRequest {
     pub preconditions: Preconditions,
     /// `deleteOptions.gracePeriodSeconds`.
     pub grace_period_seconds: Option<i64>,
-    /// Whether the pod's node [is being drained](is_draining), after a
+    /// Whether the pod's node is being drained. `None` until the caller has followed
     /// [`EvictionDecision::ReadNode`].
     pub is_node_draining: Option<bool>,
-    /// All labels of the pod, after a [`EvictionDecision::ReadLabels`].
+    /// All labels of the pod. `None` until the caller has followed
+    /// [`EvictionDecision::ReadLabels`].
     pub labels: Option<BTreeMap<String, String>>,
-    /// Whether the caller has followed a [`EvictionDecision::Delay`].
+    /// Whether the caller has already waited once, as [`EvictionDecision::Delay`] asks.
     pub is_delayed: bool,
-    /// Whether the eviction does not wait for a replacement, because it is a dry run, or follows a
-    /// [`EvictionDecision::MarkLeader`] that has failed or has no refusal.
+    /// Whether to decide without waiting for a surge group. True for a dry run, and after a
+    /// [`EvictionDecision::MarkLeader`] whose patch failed or whose `refusal` was `None`.
     pub skips_surge_eviction: bool,
 }
 
 impl EvictionRequest {
-    /// Returns whether the garbage collector would give `pod` another grace period than requested.
+    /// Returns whether the request asks for a grace period other than the pod's own, which the
+    /// garbage collector would use.
     fn overrides_grace_period(&self, pod: &Pod) -> bool {
         self.grace_period_seconds
             .is_some_and(|seconds| seconds != i64::from(pod.grace_period_seconds))
     }
 
-    /// Returns whether the request for `pod` shortens a grace period of its `group`, which suggests
-    /// that the node is about to go. Cluster Autoscaler only repeats the pod's own grace period.
+    /// Returns whether the request shortens the grace period of any pod in `group`, which suggests
+    /// that the node is about to shut down. A request that repeats the grace period of `pod`, as
+    /// Cluster Autoscaler's does, is not urgent.
     // Test: `eviction_of_a_worker_marks_the_leader_and_waits_unless_it_is_urgent_or_a_dry_run`.
     fn is_urgent(&self, pod: &Pod, group: &Members) -> bool {
         let longest = group.pods().map(|it| it.grace_period_seconds).max();
         self.overrides_grace_period(pod) && self.grace_period_seconds < longest.map(i64::from)
     }
 
-    /// Returns the decision to read the node of `pod`, unless it has been read or there is none.
+    /// Returns the decision to read the node of `pod`. Returns `None` if the node was already read,
+    /// or the pod has no node.
     fn read_node(&self, pod: &Pod) -> Option<EvictionDecision> {
         if self.is_node_draining.is_some() || !pod.is_bound() {
             return None;
@@ -84,7 +89,8 @@ impl EvictionRequest {
         })
     }
 
-    /// Returns whether `pod` meets the preconditions.
+    /// Returns whether `pod` has the UID and resource version that the request's preconditions ask
+    /// for.
     pub fn matches(&self, pod: &Meta) -> bool {
         let uid = self.preconditions.uid.as_deref();
         let version = self.preconditions.resource_version.as_deref();
@@ -101,8 +107,8 @@ pub enum EvictionDecision {
     /// Respond with 429, because the group is already terminating, or the controllers have to
     /// act first.
     Wait,
-    /// The cached pod does not match a precondition. Respond with 409 only if the stored one does
-    /// not either, because Karpenter never retries after that.
+    /// The cached pod does not match a precondition of the request. Read the pod from the API
+    /// server before responding with 409, because Karpenter never retries after a 409.
     Conflict,
     /// Read the pod from the API server, because it is not cached. Allowing the eviction could
     /// evict a replacement pod that is created meanwhile.
@@ -110,52 +116,56 @@ pub enum EvictionDecision {
     /// Respond with 404. The pod has just replaced an evicted one, and clients that retry by name
     /// would otherwise evict the group again and again.
     Replaced {
-        /// Whether the cache shows the pod on a node. If not, respond with 429 if the stored pod
-        /// has one, because that node may be being drained.
+        /// Whether the cached pod is bound to a node. If it is not, but the API server shows a
+        /// node, respond with 429 instead, because that node may be draining.
         is_bound: bool,
     },
-    /// Respond with 404, because only the object of the pod is left, which is
-    /// [retained](Pod::is_exhausted). After any other answer, a drain would wait for its removal.
+    /// Respond with 404, because the pod has exited, and only the finalizer of an
+    /// [exhausted](Pod::is_exhausted) group keeps it. After any other response, a drain would wait
+    /// for the pod to disappear.
     Exited,
     /// Respond with 429 and this message.
     Refuse(String),
     /// Read the labels of the pod from the API server, and decide again.
     ReadLabels,
-    /// Read the pod's node from the API server, and decide again. A drain evicts right after its
-    /// cordon, which the cache may not show yet.
+    /// Read the pod's node from the API server, and decide again. A drain evicts pods right after
+    /// it cordons the node, so the cache may not show the cordon yet.
     ReadNode {
         /// The name of the node.
         node: Box<str>,
         /// The pod's creation time.
         created: Timestamp,
     },
-    /// Decide again in a moment, when the cache shows the evictions that arrived with this one.
+    /// Decide again in a moment, when the cache shows the effect of concurrent evictions.
     Delay,
-    /// Start a [move](super::surge_evictions), or keep it from expiring.
+    /// Write the eviction-request annotation on the leader. That starts a [surge
+    /// eviction](super::surge_evictions), or keeps it from expiring.
     MarkLeader {
         /// The namespace and name of the leader.
         leader: ObjectKey,
-        /// The merge patch. It conflicts if the cache is stale, so it never overwrites a mark.
+        /// The merge patch for the leader. It includes the resource version, so a stale cache
+        /// cannot cause it to overwrite a newer annotation.
         patch: Value,
-        /// The message for a 429. With `None`, the wait is over, so decide again without the move.
+        /// The message for the 429 response. If `None`, the wait for the surge group is over, so
+        /// decide again with `skips_surge_eviction`.
         refusal: Option<String>,
     },
     /// Evict the leader of the pod.
     EvictLeader {
         /// The namespace and name of the leader.
         leader: ObjectKey,
-        /// Its UID.
+        /// The UID of the leader.
         uid: Uid,
-        /// The decision for the pod itself, once that has succeeded.
+        /// The decision for the requested pod, once the leader has been evicted.
         then: Box<Self>,
     },
-    /// Delete the worker with this UID with the requested grace period, and allow its eviction. Its
-    /// leader is terminating, so the budget has counted the group.
+    /// Delete the worker that has this UID, using the requested grace period, and allow its
+    /// eviction. Its leader is terminating, so the budget has already counted the group.
     DeleteWorker(Uid),
 }
 
-/// Decides an eviction. It is always allowed unless the pod belongs to a LeaderWorkerSet with a
-/// disruption policy, or to an [exhausted](Pod::is_exhausted) group.
+/// Decides how the webhook responds to an eviction. Allows the eviction unless the pod belongs to a
+/// LeaderWorkerSet with a `disruptionPolicy`, or to an [exhausted](Pod::is_exhausted) group.
 ///
 /// For example, `kubectl drain` evicts the worker `llm-0-1` and retries after each 429:
 ///
@@ -183,21 +193,23 @@ pub fn decide(request: &EvictionRequest, cache: &Cache, now: Timestamp) -> Evict
     let Some(lws) = lws else {
         return EvictionDecision::Allow;
     };
-    // A pod that only copies the labels must not get a group evicted. Test:
-    // `eviction_of_a_pod_that_no_protected_leader_controls_is_allowed`.
+    // If the pod only copies the labels of a group, allow its eviction, and leave the group alone.
+    // Test: `eviction_of_a_pod_that_no_protected_leader_controls_is_allowed`.
     if !cache.is_member(lws, pod) {
         return EvictionDecision::Allow;
     }
-    // The API server never sees an eviction that is redirected, so its preconditions are checked
-    // here. Test: `leader_is_evicted_only_if_the_resource_version_of_the_worker_matches`.
+    // Check the preconditions here, because the API server never checks them if the webhook evicts
+    // the leader instead.
+    // Test: `leader_is_evicted_only_if_the_resource_version_of_the_worker_matches`.
     if !is_requested {
         return EvictionDecision::Conflict;
     }
     let uid = request.preconditions.uid.as_deref();
     if pod.meta.is_terminating() {
-        // The pod is already terminating. An eviction without a UID waits, because the API server
-        // could apply it to the replacement pod. One with its own grace period takes that risk,
-        // because the node is about to go. Tests: `terminating_worker_does_not_evict_its_leader`,
+        // The pod is already terminating. Make an eviction without a UID wait, because the API
+        // server could apply it to the replacement pod. Accept that risk if the request overrides
+        // the grace period, because the node is about to shut down.
+        // Tests: `terminating_worker_does_not_evict_its_leader`,
         // `requested_grace_period_reaches_the_worker_once_its_leader_is_evicted`.
         return if uid.is_some() || request.overrides_grace_period(pod) {
             EvictionDecision::Allow
@@ -209,9 +221,10 @@ pub fn decide(request: &EvictionRequest, cache: &Cache, now: Timestamp) -> Evict
         Ok(leader) => leader,
         Err(decision) => return decision,
     };
-    // The pod has just replaced an evicted one, so the request is probably a retry for that one,
-    // and must not evict the group again. It does apply if it names this pod's UID, or if this
-    // pod's node is being drained too. Tests: `retried_eviction_never_evicts_the_replacement_pod`,
+    // If the pod has just replaced an evicted pod, the request is probably a retry for the old pod,
+    // so do not evict the group again. The exceptions are a request with this pod's UID, and a pod
+    // whose node is being drained too.
+    // Tests: `retried_eviction_never_evicts_the_replacement_pod`,
     // `replacement_on_a_draining_node_is_evicted_again`.
     if uid.is_none()
         && !leader.meta.is_terminating()
@@ -248,9 +261,9 @@ fn decide_for_group(
     let counting = budgets.counting(group, pod, request.labels.as_ref(), is_newly_unready);
     let after_leader = match counting {
         Counting::Pod | Counting::LeaderThenPod => EvictionDecision::Allow,
-        // If the request has its own grace period, the worker is deleted directly, because the
-        // garbage collector would use that of the pod. Test:
-        // `requested_grace_period_reaches_the_worker_once_its_leader_is_evicted`.
+        // If the request overrides the grace period, delete the worker directly. The garbage
+        // collector would use the pod's own grace period.
+        // Test: `requested_grace_period_reaches_the_worker_once_its_leader_is_evicted`.
         Counting::Leader if request.overrides_grace_period(pod) => {
             EvictionDecision::DeleteWorker(pod.meta.uid.clone())
         }
@@ -262,9 +275,11 @@ fn decide_for_group(
 
     let slices = stranded::Slices::observe(lws, cache);
     let is_released = slices.released(now).contains(&leader);
-    // A move comes first, because its spare group also opens a closed budget. It is skipped if the
-    // node is about to go, the group is due for recreation anyway, or the spare would find no node.
-    // Tests: `group_with_a_replaced_worker_does_not_wait`, `released_group_waits_for_no_spare`.
+    // Wait for a surge group before checking any budget, because a surge group lets the budget
+    // allow one more eviction. Do not wait if the node is about to shut down, the group must be
+    // recreated anyway, or the surge group would find no node.
+    // Tests: `group_with_a_replaced_worker_does_not_wait`,
+    // `released_group_waits_for_no_surge_group`.
     if !request.skips_surge_eviction
         && !request.is_urgent(pod, group)
         && !groups::has_replaced_worker(group)
@@ -274,8 +289,9 @@ fn decide_for_group(
         return decision;
     }
 
-    // The other reasons to keep the group, apart from the budget that the API server consults.
-    // The budget leaves out a released group, so that group need not wait for its correction.
+    // If the budget is stale and may allow too many evictions, wait for the controller to update
+    // it. Do not wait if the group is released from the budget, so that its slice can leave a
+    // topology domain.
     // Test: `released_group_waits_for_no_update_of_the_budget`.
     if leader.ready && !is_released && has_unreserved_worker(lws, cache, now) {
         return EvictionDecision::Wait;
@@ -285,8 +301,9 @@ fn decide_for_group(
             "PodDisruptionBudget {budget} protects another pod of the group"
         ));
     }
-    // The budget lets every unready group go, so its limit is applied here to one that may only be
-    // busy. Test: `newly_unready_group_is_refused_only_where_a_ready_one_would_be`.
+    // The budget allows the eviction of every unready group. But a group that has only just become
+    // unready may merely be busy, so enforce the policy's minimum for it here.
+    // Test: `newly_unready_group_is_refused_only_where_a_ready_one_would_be`.
     if let Some(deadline) = recovery_deadline
         && !is_released
         && !budgets.is_left_to_user(leader)
@@ -313,16 +330,18 @@ fn decide_for_group(
             then: Box::new(after_leader),
         };
     }
-    // A drain evicts all pods of a node at once, and each of two slices would rely on the other. So
-    // the highest slice is decided a moment later, when the cache shows the other evictions. Test:
-    // `last_slice_that_serves_is_kept_while_another_is_on_its_way_back`.
+    // A drain evicts all pods of a node at once, so two slices could each be evicted because the
+    // other still serves. Delay the decision for the highest slice until the cache shows the other
+    // evictions.
+    // Test: `last_slice_that_serves_is_kept_while_another_is_on_its_way_back`.
     if loss == SliceLoss::Highest && !request.is_delayed {
         return EvictionDecision::Delay;
     }
     EvictionDecision::Allow
 }
 
-/// Starts or continues the move of a group. Returns `None` if its eviction need not wait.
+/// Starts or continues a surge eviction, in which the eviction of `group` waits for a replacement.
+/// Returns `None` if the eviction need not wait.
 fn await_replacement(
     request: &EvictionRequest,
     lws: &Lws,
@@ -340,7 +359,9 @@ fn await_replacement(
         );
         match surge_evictions.surge_group_lacks() {
             Some(capacity) => {
-                format!("{wait}; the spare has no {capacity}, so add {capacity} for one group")
+                format!(
+                    "{wait}; the surge group has no {capacity}, so add {capacity} for one group"
+                )
             }
             None => wait,
         }
@@ -357,8 +378,9 @@ fn await_replacement(
             (None, refusal) => return refusal.map(EvictionDecision::Refuse),
         },
     };
-    // Unless the mark names the drain, a pending spare outlasts its cancellation. Test:
-    // `mark_names_a_drain_that_the_cache_does_not_show_yet`.
+    // Record in the leader's annotation whether a drain caused the eviction. Only then can lws
+    // remove a pending surge group as soon as the node is uncordoned.
+    // Test: `annotation_records_a_drain_that_the_cache_does_not_show_yet`.
     let is_drain = request.is_node_draining == Some(true) || groups::is_drained(group, cache);
     if !is_drain && let Some(decision) = request.read_node(pod) {
         return Some(decision);
@@ -374,10 +396,11 @@ fn await_replacement(
     })
 }
 
-/// Returns the LeaderWorkerSet of `pod` and an event, if a closed PodDisruptionBudget is about to
-/// refuse an eviction that is left to the API server. Only the client learns the actual response.
+/// Returns the LeaderWorkerSet of `pod` and a warning event, if a PodDisruptionBudget is about to
+/// refuse the pod's eviction. This is a prediction, because the webhook never sees the API server's
+/// response.
 ///
-/// The event is about the LeaderWorkerSet or DisaggregatedSet that has the disruption policy.
+/// The event is about the LeaderWorkerSet or DisaggregatedSet that has the `disruptionPolicy`.
 pub fn refusal(pod: &ObjectKey, cache: &Cache) -> Option<(Arc<Lws>, Event)> {
     let pod = cache.pod(pod)?;
     let lws = cache.lws(&pod.meta.lws_key()?)?;
@@ -393,7 +416,7 @@ pub fn refusal(pod: &ObjectKey, cache: &Cache) -> Option<(Arc<Lws>, Event)> {
                 .is_some_and(|selector| selector.matches(|key| labels.of_pod(pod, key)))
     })?;
     let regarding = Reference::parent_of(lws).unwrap_or_else(|| Reference::from(&**lws));
-    // The note names no pod, so that all retries of a drain form one series.
+    // Name no pod in the note, so that all retries of a drain are merged into one event series.
     let note = format!(
         "PodDisruptionBudget {} refuses evictions until more groups are ready",
         pdb.meta.key.name
@@ -403,13 +426,15 @@ pub fn refusal(pod: &ObjectKey, cache: &Cache) -> Option<(Arc<Lws>, Event)> {
 }
 
 /// Returns whether a pod is so new that the cache or a controller may not have caught up with it.
-/// An eviction waits for them no longer than that.
+/// An eviction waits for them only while the pod is new.
 pub fn is_new(pod: &Meta, now: Timestamp) -> bool {
     pod.creation_timestamp
         .is_some_and(|created| now.duration_since(created) < NEW_POD_AGE)
 }
 
-/// Decides the eviction of a pod that an exhausted group retains, with or without a policy.
+/// Decides the eviction of a pod that has the finalizer of an exhausted group (one that exceeded
+/// `maxGroupRestarts`). Applies even without a `disruptionPolicy`. Returns `None` if the usual
+/// rules apply.
 // Test: `retained_pod_counts_as_gone_once_it_has_exited`.
 fn decide_retained(pod: &Arc<Pod>, cache: &Cache, now: Timestamp) -> Option<EvictionDecision> {
     if !pod.meta.has_finalizer(EXHAUSTED_FINALIZER) {
@@ -421,7 +446,8 @@ fn decide_retained(pod: &Arc<Pod>, cache: &Cache, now: Timestamp) -> Option<Evic
     if pod.meta.is_terminating() {
         return Some(wait_for(pod, now));
     }
-    // The garbage collector is about to delete the workers of a terminating leader.
+    // If the leader is terminating, wait, because the garbage collector is about to delete its
+    // workers.
     let leader = leader_of(pod, cache, now).ok()?;
     if leader.meta.is_terminating() {
         return Some(wait_for(leader, now));
@@ -429,8 +455,8 @@ fn decide_retained(pod: &Arc<Pod>, cache: &Cache, now: Timestamp) -> Option<Evic
     None
 }
 
-/// Returns whether the budget of `lws` may allow a disruption only because it selects a new worker
-/// of a group that is still starting. The controller's next update corrects that.
+/// Returns whether the budget of `lws` selects a new worker of a group that is still starting. That
+/// worker can make the budget allow one eviction too many, until the controller updates the budget.
 // Test: `eviction_waits_while_an_open_budget_selects_a_new_worker_of_a_starting_group`.
 fn has_unreserved_worker(lws: &Lws, cache: &Cache, now: Timestamp) -> bool {
     let ds = lws.meta.controller_of_kind(Kind::DisaggregatedSet);
@@ -455,8 +481,9 @@ fn has_unreserved_worker(lws: &Lws, cache: &Cache, now: Timestamp) -> bool {
         })
 }
 
-/// Returns whether the node is being drained of a pod that was created at `created`. A pod that is
-/// younger than the drain's taint tolerates it, and would return to the node after each eviction.
+/// Returns whether a drain of `node` applies to a pod that was created at `created`. It does not
+/// apply to a pod that is newer than the drain's taint. Such a pod tolerates the taint, and would
+/// return to the node after each eviction.
 // Test: `node_drain_applies_only_to_pods_that_are_older_than_its_taint`.
 pub fn is_draining(node: &NodeSpec, created: Timestamp) -> bool {
     let mut taints = node.taints.iter().flatten();
@@ -479,21 +506,23 @@ fn protected_lws<'a>(key: &ObjectKey, cache: &'a Cache) -> Option<&'a Lws> {
     if !cache.has_disruption_policy(lws) || lws.meta.is_terminating() {
         return None;
     }
-    // The group survives the loss of a worker, so evicting its leader would do more harm. Test:
-    // `worker_eviction_evicts_the_leader_only_with_a_disruption_policy`.
+    // If the restart policy lets the group survive the loss of a worker, do not evict the leader in
+    // the worker's place.
+    // Test: `worker_eviction_evicts_the_leader_only_with_a_disruption_policy`.
     if !lws.spec.leader_worker_template.recreates_groups() {
         return None;
     }
-    // The pods of an unrelated workload can have the names and labels of members. Test:
-    // `leader_of_an_unrelated_workload_is_not_evicted`.
+    // If an unrelated StatefulSet or Deployment has the set's name, its pods can look like the
+    // set's own. Do not interfere with their evictions.
+    // Test: `leader_of_an_unrelated_workload_is_not_evicted`.
     if has_foreign_workload(lws, sts, deployment) {
         return None;
     }
     Some(lws)
 }
 
-/// Returns whether `pod` is named like a leader or worker of a [`protected_lws`] with
-/// `groupIdentity: Ordinal`. Only such a name can return with a replacement.
+/// Returns whether `pod` is named like a leader or worker of an Ordinal set with a
+/// `disruptionPolicy`. Only Ordinal replacements reuse the name of an evicted pod.
 // Test: `uncached_pod_is_read_only_if_its_name_can_return`.
 fn has_member_name(pod: &ObjectKey, cache: &Cache) -> bool {
     let parents = std::iter::successors(parse_ordinal(&pod.name), |(parent, _)| {
@@ -515,9 +544,10 @@ fn leader_of<'a>(
     if pod.is_leader() {
         return Ok(pod);
     }
-    // The garbage collector may never delete a pod with an invented owner, so only a new pod waits
-    // for an unknown one. The budget still applies to the pod itself. Test:
-    // `pod_with_an_invented_owner_waits_only_while_it_is_new`.
+    // If the pod's owner is not cached, wait only while the pod is new. The owner reference may be
+    // invented, so the garbage collector may never delete the pod. The budget still applies to the
+    // pod itself.
+    // Test: `pod_with_an_invented_owner_waits_only_while_it_is_new`.
     let without_owner = || {
         if is_new(&pod.meta, now) {
             EvictionDecision::Wait
@@ -553,7 +583,8 @@ fn leader_of<'a>(
     }
 }
 
-/// Waits for a terminating pod until it is [overdue](Pod::overdue_at). It may never go.
+/// Makes the eviction wait for a terminating `pod`. Allows the eviction once the pod is
+/// [overdue](Pod::overdue_at), because it may never finish terminating.
 // Test: `terminating_worker_does_not_evict_its_leader`.
 fn wait_for(pod: &Pod, now: Timestamp) -> EvictionDecision {
     match pod.overdue_at() {

@@ -1,5 +1,5 @@
-//! Decides which groups are serving, and protects the last slice of a DisaggregatedSet that serves.
-//! A PodDisruptionBudget cannot do that, because it knows only one role.
+//! Decides which groups are serving, and protects the last serving slice of a DisaggregatedSet from
+//! eviction. A PodDisruptionBudget cannot protect a slice, because it covers only one role.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,17 +21,19 @@ struct Limit {
 }
 
 impl Limit {
-    /// Returns `None` without a valid policy.
+    /// Resolves the `disruptionPolicy` of `lws` or of its role. Returns `None` if it is missing or
+    /// malformed.
     // Test: `limit_of_a_role_follows_its_current_policy_and_desired_groups`.
     fn of(lws: &Lws, cache: &Cache) -> Option<Self> {
         let RoleScope { role, mut sets } = RoleScope::of(lws, cache);
-        // The budget does not count the groups of a deleted child either.
+        // Skip terminating LeaderWorkerSets, as the PodDisruptionBudget does.
         sets.retain(|set| !set.meta.is_terminating());
         let mut policy = lws.spec.disruption_policy.as_ref();
         let mut desired = None;
         if let Some((ds, role)) = role {
             policy = ds.disruption_policy_of(lws);
-            // During a rollout, the replicas of the children do not add up to those of the role.
+            // Prefer the role's desired replicas in the DisaggregatedSet's status. During a
+            // rollout, the replicas of its LeaderWorkerSets do not add up to that number.
             let mut statuses = ds.status.role_statuses.iter();
             desired = statuses
                 .find(|status| status.total.name == role)
@@ -46,7 +48,7 @@ impl Limit {
     }
 }
 
-/// Returns whether a group is serving, and its `disruptionPolicy` lets it go sooner or later.
+/// Returns whether a group is serving, and its `disruptionPolicy` can ever allow an eviction.
 // Test: `group_is_deleted_without_a_policy_or_if_its_budget_can_never_open`.
 pub(crate) fn is_evictable(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
     lws.spec.disruption_policy.is_some()
@@ -54,12 +56,11 @@ pub(crate) fn is_evictable(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
         && max_unavailable(lws, cache) > 0
 }
 
-/// Returns the number of groups that the `disruptionPolicy` lets go at a time.
+/// Returns how many groups the `disruptionPolicy` allows to be evicted at a time.
 pub(super) fn max_unavailable(lws: &Lws, cache: &Cache) -> u32 {
     Limit::of(lws, cache).map_or(0, |limit| limit.desired.saturating_sub(limit.min_available))
 }
 
-/// Returns whether a group [is serving](crate::model::Health::is_serving).
 pub(super) fn is_serving(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
     let members: Vec<&Pod> = cache
         .pods_with_index(lws.key(), leader.meta.label(label::GROUP_INDEX))
@@ -71,8 +72,9 @@ pub(super) fn is_serving(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
     view.health_by_labels(&members, &ignored).is_serving()
 }
 
-/// Returns the time until which a group that is not serving is [newly unready](recovery), and so
-/// counts as serving for its own eviction. Returns `None` if more is wrong than its readiness.
+/// Returns until when a group that has just become unready is still protected from eviction,
+/// because it may only be busy. Returns `None` if the group is serving, has failed, or has a pod
+/// that is not running.
 // Test: `unready_group_that_will_not_recover_is_evicted_at_once`.
 pub(super) fn newly_unready_until(lws: &Lws, group: &Members, cache: &Cache) -> Option<Timestamp> {
     let deadline = recovery::eviction_deadline(lws, group)?;
@@ -105,8 +107,8 @@ pub(super) fn is_drained(group: &Members, cache: &Cache) -> bool {
     group.pods().any(|pod| cache.is_on_drained_node(pod))
 }
 
-/// Returns whether a worker was replaced while no manager was watching. The group controller evicts
-/// such a group, which may be ready but is unlikely to work.
+/// Returns whether a worker was replaced while the controller was not running. Such a group may be
+/// ready, but is unlikely to work, so the group controller evicts it.
 // Test: `group_with_a_replaced_worker_does_not_wait`.
 pub(super) fn has_replaced_worker(group: &Members) -> bool {
     let workers: Vec<&Pod> = group.workers.iter().map(Arc::as_ref).collect();
@@ -114,7 +116,7 @@ pub(super) fn has_replaced_worker(group: &Members) -> bool {
         .is_some_and(|record| record.count == workers.len() && !record.matches(&workers))
 }
 
-/// Returns the leaders of the groups that are [serving](is_serving).
+/// Returns the leaders of the serving groups of `lws`.
 pub(super) fn serving_groups<'a>(
     lws: &'a Lws,
     cache: &'a Cache,
@@ -125,15 +127,15 @@ pub(super) fn serving_groups<'a>(
 
 /// Whether a group, or several groups together, are serving. Ordered from worst to best.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Serving {
+pub(super) enum ServingState {
     No,
-    /// A group is [newly unready](newly_unready_until). It stays protected until this time, but
-    /// nothing relies on it.
+    /// A group has just become unready. It is protected from eviction until this time, but does not
+    /// justify the eviction of another group.
     Until(Timestamp),
     Yes,
 }
 
-impl Serving {
+impl ServingState {
     fn of(lws: &Lws, leader: &Arc<Pod>, cache: &Cache) -> Self {
         if is_serving(lws, leader, cache) {
             return Self::Yes;
@@ -141,7 +143,7 @@ impl Serving {
         newly_unready_until(lws, &cache.members(leader), cache).map_or(Self::No, Self::Until)
     }
 
-    /// Returns whether at least this number of `groups` of `lws` serve.
+    /// Returns whether `lws` has at least `groups` serving groups.
     pub fn of_at_least(groups: i32, lws: &Lws, cache: &Cache) -> Self {
         let Ok(rank) = usize::try_from(groups.saturating_sub(1)) else {
             return Self::Yes;
@@ -155,7 +157,8 @@ impl Serving {
         states.into_iter().nth_back(rank).unwrap_or(Self::No)
     }
 
-    /// Returns whether the revision with these `roles` [serves](crate::model::serving).
+    /// Returns whether a DisaggregatedSet revision serves: each of its required `roles` has a
+    /// serving group.
     pub fn of_revision(roles: &[&Lws], cache: &Cache) -> Self {
         let states = roles
             .iter()
@@ -163,21 +166,22 @@ impl Serving {
         scarcest_role(states).unwrap_or(Self::No)
     }
 
-    /// Returns whether the groups are serving or still newly unready.
+    /// Returns whether the groups are serving, or became unready so recently that they are still
+    /// protected at `now`.
     pub fn counts_at(self, now: Timestamp) -> bool {
         self > Self::Until(now)
     }
 }
 
-/// The effect of a group's eviction on whether some slice of its DisaggregatedSet
-/// [serves](Serving::of_revision).
+/// How the eviction of a group would affect the serving slices of its DisaggregatedSet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SliceLoss {
-    /// The set keeps serving, the policy lets all groups go, or waiting would not help.
+    /// The eviction may proceed: the set keeps serving, the policy lets all groups go, or waiting
+    /// would not help.
     Acceptable,
-    /// The highest slice that serves would stop, and the set would rely on a lower one.
+    /// The highest serving slice would stop, so the set would depend on a lower slice.
     Highest,
-    /// The last slice that serves would stop, while another is on its way back.
+    /// The last serving slice would stop, while another slice is recovering.
     Last,
 }
 
@@ -187,8 +191,8 @@ impl SliceLoss {
     pub fn of(lws: &Lws, leader: &Arc<Pod>, cache: &Cache, now: Timestamp) -> Self {
         let mut slices: BTreeMap<_, Vec<&Lws>> = BTreeMap::new();
         for child in cache.peers_of(lws) {
-            // A role that a rollout has retired, or has yet to start, is required all the same,
-            // because the other roles cannot serve without it.
+            // Include a role that a rollout has scaled to 0 or has yet to start, because the other
+            // roles cannot serve without it.
             // Test: `last_slice_that_serves_is_kept_while_another_is_on_its_way_back`.
             if child.full_size() > 0 && !child.meta.is_terminating() {
                 slices
@@ -199,9 +203,9 @@ impl SliceLoss {
         }
         let own = slice_and_revision(lws);
         let own_roles = slices.remove(&own).unwrap_or_default();
-        if !Serving::of(lws, leader, cache).counts_at(now)
+        if !ServingState::of(lws, leader, cache).counts_at(now)
             || serving_groups(lws, cache).any(|other| other.meta.uid != leader.meta.uid)
-            || !Serving::of_revision(&own_roles, cache).counts_at(now)
+            || !ServingState::of_revision(&own_roles, cache).counts_at(now)
             || Limit::of(lws, cache).is_some_and(|limit| limit.min_available == 0)
         {
             return Self::Acceptable;
@@ -215,7 +219,7 @@ impl SliceLoss {
         };
         match slices
             .iter()
-            .rfind(|(_, roles)| Serving::of_revision(roles, cache) == Serving::Yes)
+            .rfind(|(_, roles)| ServingState::of_revision(roles, cache) == ServingState::Yes)
         {
             Some((other, _)) if *other < own => Self::Highest,
             None if slices.values().any(|roles| roles.iter().all(will_return)) => Self::Last,

@@ -1,9 +1,9 @@
-//! Lets a slice leave its topology domain as a whole.
+//! Lets a drain evict all groups of a slice, so that they can start in another topology domain.
 //!
-//! A slice is *stranded* if pod affinity ties its groups to one domain, and one of them finds no
-//! node. That group can start elsewhere only once all others have left, so a budget that kept them
-//! until it returns would wait forever. Their budget therefore *releases* them when their node is
-//! cordoned. A LeaderWorkerSet counts as one slice.
+//! A slice is *stranded* if pod affinity ties its groups to one domain, and one group finds no node
+//! there. That group can start elsewhere only after all other groups have left, so a budget that
+//! waits for it would block the drain forever. The budget therefore *releases* (stops protecting)
+//! the slice's groups on cordoned nodes. A LeaderWorkerSet counts as one slice.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,45 +11,48 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use lws_api::names::ds_label;
 
-use super::groups::{Serving, is_drained, max_unavailable};
+use super::groups::{ServingState, is_drained, max_unavailable};
 use crate::cache::Cache;
 use crate::model::numbers::count;
 use crate::model::{Lws, Pod};
 use crate::policies::capacity::{Lack, Shortages};
 use crate::resources::affinity::ties_groups;
 
-/// The slices that one budget covers. Empty if it cannot release a group.
+/// The slices that one PodDisruptionBudget covers. Empty unless a drain may need to evict a slice
+/// as a whole.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Slices {
-    /// The number of slices that the policy lets go at a time.
+    /// How many slices `disruptionPolicy` allows to be down at a time.
     limit: u32,
-    slices: Vec<Slice>,
+    slices: Vec<ObservedSlice>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
-struct Slice {
-    /// Whether one of its revisions serves.
-    serving: Serving,
-    /// See [`tied_groups`]. The slice is stranded once these do not count as serving.
-    tied_groups: Serving,
+struct ObservedSlice {
+    /// Whether any revision of the slice serves.
+    serving: ServingState,
+    /// Whether the groups that are tied to one topology domain serve, although a group is
+    /// unschedulable. If they do not, the slice is stuck in that domain.
+    tied_groups: ServingState,
     has_drained_pod: bool,
     has_staying_pod: bool,
-    /// A node has room for one of its pods, but is in another domain. Otherwise, the groups that
-    /// leave would find no nodes either.
+    /// Whether a node in another topology domain has free capacity for a pending pod of the slice.
+    /// If not, evicted groups would find no nodes either.
     has_capacity_elsewhere: bool,
-    /// The leaders of the budget's groups that have a pod on a cordoned node.
+    /// The leaders of the groups that the budget covers and that have a pod on a cordoned node.
     drained_leaders: Vec<Arc<Pod>>,
 }
 
 impl Slices {
     /// Reads the slices for the budget of `lws` or of its role.
     pub fn observe(lws: &Lws, cache: &Cache) -> Self {
-        // `minAvailable` promises a capacity, whereas `maxUnavailable` only sets a pace. Test:
-        // `only_a_positive_max_unavailable_releases_groups`.
+        // Never exempt groups from the budget if the policy sets `minAvailable`. That field
+        // guarantees a number of serving groups, whereas `maxUnavailable` only limits the pace.
+        // Test: `only_a_positive_max_unavailable_releases_groups`.
         let policy = lws.spec.disruption_policy.as_ref();
         let mut peers = cache.peers_of(lws);
         if policy.is_none_or(|policy| policy.min_available.is_some())
-            || peers.all(|set| tied_groups(set, cache) == Serving::Yes)
+            || peers.all(|set| tied_groups(set, cache) == ServingState::Yes)
         {
             return Self::default();
         }
@@ -61,26 +64,33 @@ impl Slices {
         let role = lws.meta.label(ds_label::ROLE);
         let live = cache.peers_of(lws).filter(|set| !set.meta.is_terminating());
         let slices = by_label(live, ds_label::SLICE)
-            .map(|sets| Slice::observe(&sets, role, cache))
+            .map(|sets| ObservedSlice::observe(&sets, role, cache))
             .collect();
         Self { limit, slices }
     }
 
-    /// Returns the leaders of the groups that the budget releases.
-    // Tests:
-    // `budget_releases_the_cordoned_groups_of_one_stranded_slice_at_a_time`, `failed_probe_releases_no_group`, `hung_group_is_released_at_its_deadline`.
+    /// Returns the leaders of the groups that the budget stops protecting, so that their slice can
+    /// leave its topology domain.
+    // Tests: `budget_releases_the_cordoned_groups_of_one_stranded_slice_at_a_time`,
+    // `failed_probe_releases_no_group`, `hung_group_is_released_at_its_deadline`.
     pub fn released(&self, now: Timestamp) -> Vec<&Arc<Pod>> {
-        let mut down = count(self.slices.iter().filter(|it| it.serving != Serving::Yes));
+        let mut down = count(
+            self.slices
+                .iter()
+                .filter(|it| it.serving != ServingState::Yes),
+        );
         let mut released = Vec::new();
         for slice in &self.slices {
             if !slice.has_drained_pod || slice.tied_groups.counts_at(now) {
                 continue;
             }
-            // A slice that is down already has nothing to lose.
+            // Apply the limits only to a slice that still serves. Evicting a slice that is already
+            // down costs nothing.
             if slice.serving.counts_at(now) {
-                let others_down = down - u32::from(slice.serving != Serving::Yes);
-                // The release of the last slice that serves causes an outage. That is worth it only
-                // if all its pods leave, because any that stays keeps the slice in its domain.
+                let others_down = down - u32::from(slice.serving != ServingState::Yes);
+                // Evicting the last serving slice causes an outage. Allow that only if all its pods
+                // are on drained nodes, because a pod that stays would keep the slice in its
+                // topology domain.
                 let is_last = others_down + 1 == count(self.slices.iter());
                 if others_down >= self.limit
                     || (is_last && slice.has_staying_pod)
@@ -102,13 +112,13 @@ impl Slices {
             .iter()
             .flat_map(|it| [it.serving, it.tied_groups]);
         states.filter_map(|state| match state {
-            Serving::Until(deadline) => Some(deadline),
-            Serving::No | Serving::Yes => None,
+            ServingState::Until(deadline) => Some(deadline),
+            ServingState::No | ServingState::Yes => None,
         })
     }
 }
 
-impl Slice {
+impl ObservedSlice {
     fn observe(sets: &[&Lws], role: &str, cache: &Cache) -> Self {
         let (drained, staying): (Vec<_>, Vec<_>) = sets
             .iter()
@@ -116,11 +126,11 @@ impl Slice {
             .filter(|pod| pod.is_bound() && !pod.meta.is_terminating())
             .partition(|pod| cache.is_on_drained_node(pod));
         let revisions = by_label(sets.iter().copied(), ds_label::REVISION);
-        let serving = revisions.map(|roles| Serving::of_revision(&roles, cache));
+        let serving = revisions.map(|roles| ServingState::of_revision(&roles, cache));
         let needed = sets.iter().map(|set| tied_groups(set, cache));
         Self {
-            serving: serving.max().unwrap_or(Serving::No),
-            tied_groups: needed.min().unwrap_or(Serving::Yes),
+            serving: serving.max().unwrap_or(ServingState::No),
+            tied_groups: needed.min().unwrap_or(ServingState::Yes),
             has_drained_pod: !drained.is_empty(),
             has_staying_pod: !staying.is_empty(),
             has_capacity_elsewhere: sets.iter().any(|set| lacks(set, Lack::Topology, cache)),
@@ -135,15 +145,16 @@ impl Slice {
     }
 }
 
-/// Returns whether the desired groups of `set` serve, or `Yes` unless it is tied to a domain and
-/// has a group without a node. While they serve, that group is a spare, and strands nothing.
-// Tests:
-// `groups_of_a_leader_worker_set_are_released_only_if_they_attract_each_other`, `unschedulable_spare_releases_no_group`.
-fn tied_groups(set: &Lws, cache: &Cache) -> Serving {
+/// Returns whether `spec.replicas` groups serve, for a set that is tied to a topology domain and
+/// has an unschedulable group. If they do, the unschedulable group is only a surge group. Returns
+/// `Yes` for any other set.
+// Tests: `groups_of_a_leader_worker_set_are_released_only_if_they_attract_each_other`,
+// `unschedulable_surge_group_releases_no_group`.
+fn tied_groups(set: &Lws, cache: &Cache) -> ServingState {
     if lacks(set, Lack::Nodes, cache) && ties_groups(set) {
-        Serving::of_at_least(set.spec.replicas(), set, cache)
+        ServingState::of_at_least(set.spec.replicas(), set, cache)
     } else {
-        Serving::Yes
+        ServingState::Yes
     }
 }
 

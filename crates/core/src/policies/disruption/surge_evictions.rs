@@ -1,13 +1,16 @@
-//! Starts the replacement of a group before its eviction, under `waitForReplacementSeconds`.
+//! Implements `waitForReplacementSeconds`, which starts the replacement of a group before the group
+//! is evicted.
 //!
-//! A *move* has these steps. See `docs/design/evictions.md`.
+//! Such a *surge eviction* has three steps. See `docs/design/evictions.md`.
 //!
-//! 1. The webhook refuses the first eviction, and *marks* the leader with the time.
-//! 2. The LeaderWorkerSet controller adds a *spare* group: see its module `eviction_surge`.
-//! 3. The client's retry passes once the spare is available, or the wait is over.
+//! 1. The webhook refuses the first eviction, and *marks* the leader: it writes the time into the
+//!    leader's eviction-request annotation.
+//! 2. The LeaderWorkerSet controller adds a surge group, in its module `eviction_surge`.
+//! 3. The webhook allows the client's retry once the surge group is available, or the wait is over.
 //!
-//! Nothing tells lws that an eviction was given up, so a mark expires after twice the wait, unless
-//! the client keeps retrying. A spare without nodes ends earlier, when the node is uncordoned.
+//! Nothing tells lws that a client has stopped retrying, so the annotation expires after twice the
+//! wait, unless retries renew it. An unscheduled surge group is removed earlier, when the node is
+//! uncordoned.
 
 mod rollout_wait;
 
@@ -27,102 +30,116 @@ use crate::model::{IgnoredContainers, Lws, Members, Meta, Placement, Pod, clock,
 use crate::policies::capacity::{self, Shortages, StableRevision, has_unusable_role};
 use crate::status::conditions::{STALLED, UPDATE_IN_PROGRESS, find_true};
 
-/// A mark outlasts the wait by at least this time, so that a retry finds the wait over. Clients
-/// retry within 10 s.
-// Test: `mark_of_a_short_wait_lasts_until_the_next_retry`.
+/// The minimum time for which the eviction-request annotation stays valid after the wait has ended.
+/// Clients retry within 10 s, so the next retry finds the wait over instead of starting a new one.
+// Test: `annotation_of_a_short_wait_lasts_until_the_next_retry`.
 const MIN_EXPIRY_DELAY: SignedDuration = SignedDuration::from_secs(15);
 
-/// The state of the moves of one LeaderWorkerSet. It has no groups unless the set uses moves.
+/// The state of the surge evictions of one LeaderWorkerSet. Empty if the set has neither
+/// `waitForReplacementSeconds` nor a surge group for an eviction.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct SurgeEvictions {
     /// `waitForReplacementSeconds`, or zero without that field.
     pub(crate) wait: SignedDuration,
-    /// The set [needs its user](needs_user), so no eviction begins to wait. A wait that has begun
-    /// continues.
+    /// Whether the set is stalled, or its rollout is paused or partitioned. A new eviction then
+    /// does not wait for a surge group, but a wait that has begun continues.
     // Test: `pause_does_not_end_a_wait_that_has_begun`.
-    pub(crate) needs_user: bool,
-    /// The set or its DisaggregatedSet has a rollout, whose limits leave no room for a spare.
+    pub(crate) needs_user_action: bool,
+    /// Whether the set or its DisaggregatedSet is in a rollout. The rollout's limits then allow no
+    /// surge group for an eviction.
     pub(crate) is_rolling: bool,
-    /// A group is marked, and the policy lets none go without a spare.
+    /// Whether an eviction was requested, and the policy allows none without a surge group.
     pub(crate) depends_on_surge_group: bool,
-    /// A group is marked, and a desired group that competes with a spare lacks nodes.
+    /// Whether an eviction was requested, and one of the `spec.replicas` groups of this set or of a
+    /// competing role is not scheduled.
     pub lacks_nodes: bool,
-    /// A group is marked, and this [other role](overcommitted_role) would take its nodes.
+    /// Another role whose pending groups would take the nodes of an evicted group. `None` unless an
+    /// eviction was requested.
     pub(crate) overcommitted_role: Option<Box<str>>,
-    /// The time since which the revision of the spares [is failing](Lws::is_failing).
+    /// The time since which the revision that a surge group would get [has been
+    /// failing](Lws::is_failing).
     pub(crate) failing_since: Option<Timestamp>,
-    /// A new revision gives way to the spares.
+    /// Whether the set has surge groups of the old revision while the new revision is failing,
+    /// stalled or unusable.
     pub(crate) is_beside_failed_rollout: bool,
-    /// A group is marked, and the set or its role has no other group in any slice.
+    /// Whether an eviction was requested, and the set or role has only one replica in all slices
+    /// together.
     pub(crate) has_one_group: bool,
-    /// See [`Lws::exceeds_quota`].
+    /// Whether a ResourceQuota rejects a pod of the set.
     pub(crate) exceeds_quota: bool,
     /// `spec.replicas`.
     pub(crate) desired: u32,
-    /// The spare groups that the leader workload asks for.
+    /// How many replicas the leaders' StatefulSet or Deployment has been given for surge evictions.
     pub(crate) eviction_surge: u32,
-    /// The groups by the time of their mark, without the indexes that a scale-down removes.
-    pub(crate) groups: Vec<EvictionCandidate>,
+    /// All groups, sorted by the time of their eviction request. Omits the indexes that a
+    /// scale-down is removing.
+    pub(crate) groups: Vec<ObservedGroup>,
 }
 
-/// One group of [`SurgeEvictions`].
+/// The facts about one group that surge evictions depend on. The group can be a surge group itself.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct EvictionCandidate {
+pub(crate) struct ObservedGroup {
     pub leader: Arc<Pod>,
-    /// The index, with `groupIdentity: Ordinal`.
+    /// The group index with `groupIdentity: Ordinal`, or `None` with `Hash`.
     pub index: Option<u32>,
-    /// The time in its mark, which may have expired.
+    /// The time in the leader's eviction-request annotation, even if the annotation has expired.
     pub marked_at: Option<Timestamp>,
-    /// It has a mark, and one of its nodes is cordoned.
+    /// Whether the group's eviction was requested, and one of its nodes is cordoned.
     pub is_drained: bool,
-    /// A drain has marked it, and none of its nodes is cordoned any more.
+    /// Whether a drain requested the group's eviction, but none of its nodes is cordoned any more.
     pub has_drain_ended: bool,
-    /// The time from which it is available, or `None` unless it is serving.
+    /// The time from which the group is available, or `None` if it is not serving.
     pub available_at: Option<Timestamp>,
-    /// See [`newly_unready_until`].
+    /// If the group has just become unready, the time until which it is still protected from
+    /// eviction.
     pub newly_unready_until: Option<Timestamp>,
-    /// It has all the nodes that it needs for now.
+    /// Whether the group is scheduled. Workers that wait for a ready leader are not required.
     pub is_placed: bool,
-    /// The scheduler has found no node for one of its pods.
+    /// Whether the scheduler has found no node for a pod of the group.
     pub is_unschedulable: bool,
-    /// It [is settled](is_settled).
-    pub is_settled: bool,
-    /// The time from which it is *late*: it is not serving, and its start has made no progress
-    /// for `waitForReplacementSeconds`. `None` if it is serving, has yet to ask for room, or has
-    /// returned after the start of a spare and is loading.
-    pub late_at: Option<Timestamp>,
-    /// The time from which this desired Ordinal index *cannot return*, because a pod
-    /// [holds its name](Cache::blocks_replacement_at).
+    /// Whether the group needs no further capacity, because it is scheduled or has exceeded
+    /// `maxGroupRestarts`.
+    pub needs_no_capacity: bool,
+    /// When the group's start will have made no progress for `waitForReplacementSeconds`. `None` in
+    /// these cases:
+    ///
+    /// - The group is serving.
+    /// - The group is terminating, or the scheduler has yet to try it.
+    /// - The group is scheduled and newer than the surge group, so it is loading after its
+    ///   eviction.
+    pub start_timeout_at: Option<Timestamp>,
+    /// The time from which a stuck pod, or a pod on a lost node, [blocks the
+    /// replacement](Cache::blocks_replacement_at) of this Ordinal group. `None` for a surge group.
     pub cannot_return_at: Option<Timestamp>,
 }
 
-impl EvictionCandidate {
+impl ObservedGroup {
     pub fn is_available(&self, now: Timestamp) -> bool {
         self.available_at.is_some_and(|time| time <= now)
     }
 
-    pub fn is_late(&self, now: Timestamp) -> bool {
-        self.late_at.is_some_and(|time| time <= now)
+    pub fn has_start_timed_out(&self, now: Timestamp) -> bool {
+        self.start_timeout_at.is_some_and(|time| time <= now)
     }
 }
 
-/// The point that the move of a serving group has reached.
+/// How far the surge eviction of a serving group has progressed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SurgeEvictionStage {
-    /// No eviction waits for the group.
+    /// The leader has no valid eviction-request annotation, so no eviction is waiting yet.
     Unmarked,
-    /// The eviction is refused for at most this long.
+    /// The eviction waits for a surge group, for at most this long.
     Waiting(SignedDuration),
-    /// A spare is available for this group, so its eviction costs nothing.
+    /// A surge group is available to replace this group, so the eviction may proceed.
     Replaced,
-    /// The wait is over, so only the budget protects the group.
+    /// `waitForReplacementSeconds` has passed, so only the PodDisruptionBudget protects the group.
     TimedOut,
 }
 
 impl SurgeEvictions {
     pub(crate) fn observe(lws: &Lws, cache: &Cache) -> Self {
         let workload = cache.leader_workload(lws);
-        let eviction_surge = workload.map_or(0, state::surge_eviction_replicas);
+        let eviction_surge = eviction_surge_of(lws, cache);
         if lws.replacement_wait().is_none() && eviction_surge == 0 {
             return Self::default();
         }
@@ -137,9 +154,10 @@ impl SurgeEvictions {
         let mut groups = Vec::new();
         for leader in cache.leaders_of(lws.key()) {
             let index = index_of(lws, leader);
-            // If a scale-down removes an index, its group is left out. It would otherwise be kept
-            // as a spare. Test:
-            // `ordinal_spare_with_nodes_stays_until_the_evicted_index_is_available_or_late`.
+            // Skip an index that a scale-down is removing. Otherwise, its group would be kept as a
+            // surge group.
+            // Test:
+            // `scheduled_ordinal_surge_group_stays_until_the_evicted_index_is_available_or_late`.
             if !cache.is_member(lws, leader)
                 || index >= Some(desired.saturating_add(eviction_surge))
             {
@@ -153,12 +171,13 @@ impl SurgeEvictions {
                 None
             };
             let placement = members.placement(lws);
-            let is_placed = placement.has_nodes();
-            // The load of an evicted group can take longer than the wait. A group that is older
-            // than the spare was not evicted for it, and may hang for good.
+            let is_placed = placement.is_scheduled();
+            // A scheduled group that is newer than the surge group replaces the evicted group. It
+            // gets no deadline, because loading the model can take longer than the wait. An older
+            // group gets one, because it may hang forever.
             let has_returned =
                 is_placed && leader.meta.creation_timestamp > first_surge_group_created;
-            let late_at = if available_at.is_some() || has_returned {
+            let start_timeout_at = if available_at.is_some() || has_returned {
                 None
             } else {
                 last_progress(lws, &members).and_then(|it| it.checked_add(wait).ok())
@@ -169,7 +188,7 @@ impl SurgeEvictions {
                 state::eviction_requested_at(&leader.meta)
             };
             let is_drained = marked_at.is_some() && is_drained(&members, cache);
-            groups.push(EvictionCandidate {
+            groups.push(ObservedGroup {
                 leader: leader.clone(),
                 index,
                 marked_at,
@@ -179,8 +198,8 @@ impl SurgeEvictions {
                 newly_unready_until: newly_unready_until(lws, &members, cache),
                 is_placed,
                 is_unschedulable: placement == Placement::Unschedulable,
-                is_settled: is_settled(lws, &members),
-                late_at,
+                needs_no_capacity: needs_no_capacity(lws, &members),
+                start_timeout_at,
                 cannot_return_at: match index {
                     Some(index) if index < desired && available_at.is_none() => {
                         cannot_return_at(lws, leader, cache)
@@ -195,7 +214,7 @@ impl SurgeEvictions {
         let is_marked = groups.iter().any(|group| group.marked_at.is_some());
         Self {
             wait,
-            needs_user: stable.is_none() && needs_user(lws, is_rolling, cache),
+            needs_user_action: stable.is_none() && needs_user_action(lws, is_rolling, cache),
             is_rolling,
             depends_on_surge_group: is_marked && max_unavailable(lws, cache) == 0,
             lacks_nodes: is_marked
@@ -218,11 +237,12 @@ impl SurgeEvictions {
         }
     }
 
-    /// Returns the time that the eviction of `group` has yet to wait, which is negative once the
-    /// wait is over. Returns `None` if the group has no valid mark.
+    /// Returns how much longer the eviction of `group` must wait, which is negative once the wait
+    /// is over. Returns `None` if the leader's eviction-request annotation is missing or has
+    /// expired.
     pub(crate) fn time_left(
         &self,
-        group: &EvictionCandidate,
+        group: &ObservedGroup,
         now: Timestamp,
     ) -> Option<SignedDuration> {
         let marked_at = group.marked_at?;
@@ -236,14 +256,14 @@ impl SurgeEvictions {
         Some(left)
     }
 
-    /// Returns the time from the end of the wait to the expiry of the mark.
+    /// Returns how long the eviction-request annotation stays valid after the wait has ended.
     fn expiry_delay(&self) -> SignedDuration {
         self.wait.max(MIN_EXPIRY_DELAY)
     }
 
-    /// Returns a later time for the mark of `leader`, if that nears its expiry. With the new time,
-    /// the wait has just ended. Without a renewal, a drain that a budget blocks would lose its
-    /// spare, and wait again.
+    /// Returns a new time for the eviction-request annotation of `leader`, if the annotation is
+    /// close to expiry. The new time makes the wait end now. Without a renewal, a drain that a
+    /// budget blocks would lose its surge group, and would have to wait again.
     // Test: `eviction_of_a_worker_marks_the_leader_and_waits_unless_it_is_urgent_or_a_dry_run`.
     pub(crate) fn renewal(&self, leader: &Pod, now: Timestamp) -> Option<Timestamp> {
         let renewed = now.checked_sub(self.wait).ok()?;
@@ -251,52 +271,57 @@ impl SurgeEvictions {
         (elapsed > self.expiry_delay() / 3).then_some(renewed)
     }
 
-    /// Returns the groups with a valid mark, oldest first. That includes terminating ones.
-    pub(crate) fn marked(&self, now: Timestamp) -> impl Iterator<Item = &EvictionCandidate> {
+    /// Returns the groups whose leader has a valid eviction-request annotation, oldest request
+    /// first. Includes terminating groups.
+    pub(crate) fn marked(&self, now: Timestamp) -> impl Iterator<Item = &ObservedGroup> {
         let groups = self.groups.iter();
         groups.filter(move |group| self.time_left(group, now).is_some())
     }
 
-    /// Counts the indexes that [cannot return](EvictionCandidate::cannot_return_at), and get a
-    /// spare.
+    /// Counts the Ordinal groups that get a surge group because a stuck or lost pod blocks their
+    /// replacement.
     pub(crate) fn lost_indexes(&self, now: Timestamp) -> u32 {
-        if self.wait.is_zero() || self.needs_user {
+        if self.wait.is_zero() || self.needs_user_action {
             return 0;
         }
         let times = self.groups.iter().filter_map(|it| it.cannot_return_at);
         count(times.filter(|time| *time <= now))
     }
 
-    /// Returns whether the set has a spare, or would get one without a rollout.
+    /// Returns whether the set has a surge group for an eviction, or would get one if no rollout
+    /// were in progress.
     pub(crate) fn needs_surge_group(&self, now: Timestamp) -> bool {
         self.eviction_surge > 0
             || self.lost_indexes(now) > 0
             || self.marked(now).any(|it| !it.has_drain_ended)
     }
 
-    /// Returns the available groups, spares included.
-    pub(crate) fn available(&self, now: Timestamp) -> impl Iterator<Item = &EvictionCandidate> {
+    /// Returns the available groups, including surge groups.
+    pub(crate) fn available(&self, now: Timestamp) -> impl Iterator<Item = &ObservedGroup> {
         self.groups.iter().filter(move |it| it.is_available(now))
     }
 
-    /// Returns the stage of the group of `leader`, or `None` if its eviction never waits.
-    // Test: `group_waits_until_it_has_a_spare_of_its_own_or_the_wait_is_over`.
+    /// Returns how far the surge eviction of the group of `leader` has progressed. Returns `None`
+    /// if the eviction does not wait for a surge group at all.
+    // Test: `group_waits_until_it_has_its_own_surge_group_or_the_wait_is_over`.
     pub(crate) fn stage(&self, leader: &Pod, now: Timestamp) -> Option<SurgeEvictionStage> {
-        let is_requested = |group: &EvictionCandidate| group.leader.meta.uid == leader.meta.uid;
+        let is_requested = |group: &ObservedGroup| group.leader.meta.uid == leader.meta.uid;
         let group = self.groups.iter().find(|group| is_requested(group))?;
-        // Test: `newly_unready_group_moves_like_a_ready_one`.
+        // Test: `newly_unready_group_waits_for_a_surge_group_like_a_ready_one`.
         let is_newly_unready = group.newly_unready_until > Some(now);
         if self.wait.is_zero() || (group.available_at.is_none() && !is_newly_unready) {
             return None;
         }
         let Some(left) = self.time_left(group, now) else {
-            return (!self.needs_user).then_some(SurgeEvictionStage::Unmarked);
+            return (!self.needs_user_action).then_some(SurgeEvictionStage::Unmarked);
         };
-        // Any other group above the replicas belongs to a rollout, or is being scaled down.
+        // Count at most `eviction_surge` of the groups above `spec.replicas`. The rest belong to a
+        // rollout, or are being scaled down.
         let available = count(self.available(now)).saturating_add(is_newly_unready.into());
         let above_replicas = available.saturating_sub(self.desired);
         let available_surge_groups = above_replicas.min(self.eviction_surge);
-        // Each spare is reserved for one mark, so that concurrent evictions cannot share it.
+        // Reserve one surge group for each earlier eviction request, so that concurrent evictions
+        // cannot share a surge group.
         let older = self.marked(now).take_while(|other| !is_requested(other));
         let reserved = count(older.filter(|other| other.available_at.is_some()));
         Some(if reserved < available_surge_groups {
@@ -308,8 +333,9 @@ impl SurgeEvictions {
         })
     }
 
-    /// Returns why the eviction of `leader` keeps waiting although it has [timed
-    /// out](SurgeEvictionStage::TimedOut), with the remedy.
+    /// Returns a message if the eviction of `leader` must still be refused after
+    /// `waitForReplacementSeconds`. That happens if pending groups of another role would take the
+    /// freed nodes.
     pub(crate) fn reason_to_stay(&self, leader: &Pod) -> Option<String> {
         let (group, role) = (&leader.key().name, self.overcommitted_role.as_ref()?);
         Some(format!(
@@ -318,11 +344,11 @@ impl SurgeEvictions {
         ))
     }
 
-    /// Returns what the spare has asked for in vain, as a word for a message.
-    // Test: `refusal_says_that_the_spare_has_no_nodes`.
+    /// Returns what the surge group lacks, "quota" or "nodes", for use in a message.
+    // Test: `refusal_says_that_the_surge_group_has_no_nodes`.
     pub(crate) fn surge_group_lacks(&self) -> Option<&'static str> {
-        let settled = count(self.groups.iter().filter(|group| group.is_settled));
-        if self.eviction_surge == 0 || self.lacks_nodes || settled > self.desired {
+        let provided = count(self.groups.iter().filter(|group| group.needs_no_capacity));
+        if self.eviction_surge == 0 || self.lacks_nodes || provided > self.desired {
             None
         } else if self.exceeds_quota {
             Some("quota")
@@ -333,34 +359,37 @@ impl SurgeEvictions {
         }
     }
 
-    /// Returns the delay until a wait ends, a mark expires or a group becomes late.
+    /// Returns the delay until the next timeout, such as the end of a wait or the expiry of an
+    /// eviction-request annotation.
     pub(crate) fn requeue_after(&self, now: Timestamp) -> Option<Duration> {
         let marks = self.marked(now).filter_map(|group| group.marked_at);
         let ages = [self.wait, self.wait + self.expiry_delay()];
         let ends = marks.flat_map(|time| ages.map(|age| time.checked_add(age).ok()));
         let ends = ends.chain(self.groups.iter().map(|group| group.cannot_return_at));
-        // A late group matters only for the decision to keep a spare.
+        // The timeouts of unready groups only decide whether to keep a surge group, so ignore them
+        // if there is none.
         if self.eviction_surge == 0 {
             return until_next(ends.flatten(), now);
         }
-        let late = self
+        let timeouts = self
             .groups
             .iter()
-            .flat_map(|it| [it.late_at, it.newly_unready_until]);
-        until_next(ends.chain(late).flatten(), now)
+            .flat_map(|it| [it.start_timeout_at, it.newly_unready_until]);
+        until_next(ends.chain(timeouts).flatten(), now)
     }
 }
 
-/// Returns whether an evicted group cannot finish terminating, because one of its nodes is lost. A
-/// move that waited until it is gone would not end.
-// Test: `move_ends_if_the_drained_node_is_lost`.
+/// Returns whether a terminating group has a pod on a lost node. Such a pod cannot finish
+/// terminating, so a surge eviction must not wait for the group to disappear.
+// Test: `surge_eviction_ends_if_the_drained_node_is_lost`.
 fn is_leaving_lost_node(group: &Members, cache: &Cache) -> bool {
     group.leader.meta.is_terminating() && group.pods().any(|pod| cache.lost_node_of(pod).is_some())
 }
 
-/// Returns another role that competes with `lws`, and in which more groups lack room than its
-/// budget lets a drain evict, as after a scale-up. They would take the nodes of an evicted group
-/// for good. Within one role, they use up the budget instead.
+/// Returns another role whose pending groups would permanently take the nodes of an evicted group
+/// of `lws`. That role has more groups that lack capacity than its `disruptionPolicy` allows to be
+/// down, for example after a scale-up. Pending groups of the same role need no check, because they
+/// use up its budget.
 // Test: `drain_gives_no_nodes_to_the_scale_up_of_another_role`.
 fn overcommitted_role(lws: &Lws, cache: &Cache) -> Option<Box<str>> {
     let mut waiting: BTreeMap<&str, u32> = BTreeMap::new();
@@ -370,8 +399,8 @@ fn overcommitted_role(lws: &Lws, cache: &Cache) -> Option<Box<str>> {
             continue;
         }
         let groups = waiting.entry(role).or_default();
-        *groups +=
-            groups_lacking_capacity(peer, cache).saturating_sub(eviction_surge_of(peer, cache));
+        let lacking = count(Shortages::observe(peer, cache).groups.iter());
+        *groups += lacking.saturating_sub(eviction_surge_of(peer, cache));
         if *groups > max_unavailable(peer, cache) {
             return Some(role.into());
         }
@@ -380,7 +409,8 @@ fn overcommitted_role(lws: &Lws, cache: &Cache) -> Option<Box<str>> {
 }
 
 fn cannot_return_at(lws: &Lws, leader: &Pod, cache: &Cache) -> Option<Timestamp> {
-    // An exhausted group is meant to stay down.
+    // A group that has exceeded `maxGroupRestarts` is meant to stay down, so it gets no surge
+    // group.
     if leader.is_exhausted() {
         return None;
     }
@@ -390,15 +420,12 @@ fn cannot_return_at(lws: &Lws, leader: &Pod, cache: &Cache) -> Option<Timestamp>
         .min()
 }
 
-/// Returns the sets that compete with `lws` for nodes, except those that give way.
+/// Returns `lws` and the sets that compete with it for nodes. Omits revisions with an unusable
+/// role, because they must release their nodes.
 fn competing_peers<'a>(lws: &'a Lws, cache: &'a Cache) -> Vec<&'a Lws> {
     let mut peers = capacity::competing_peers(lws, cache);
     peers.retain(|peer| !has_unusable_role(peer, cache));
     peers
-}
-
-fn groups_lacking_capacity(lws: &Lws, cache: &Cache) -> u32 {
-    count(Shortages::observe(lws, cache).groups.iter())
 }
 
 fn replicas_of_role(lws: &Lws, cache: &Cache) -> i32 {
@@ -407,7 +434,8 @@ fn replicas_of_role(lws: &Lws, cache: &Cache) -> i32 {
     replicas.fold(0, i32::saturating_add)
 }
 
-fn eviction_surge_of(lws: &Lws, cache: &Cache) -> u32 {
+/// Returns how many surge groups the set has been given for evictions.
+pub(crate) fn eviction_surge_of(lws: &Lws, cache: &Cache) -> u32 {
     cache
         .leader_workload(lws)
         .map_or(0, state::surge_eviction_replicas)
@@ -420,28 +448,28 @@ fn index_of(lws: &Lws, leader: &Pod) -> Option<u32> {
     }
 }
 
-/// Returns whether a group fills its place without asking for room. An exhausted group does,
-/// although it has no nodes.
-fn is_settled(lws: &Lws, group: &Members) -> bool {
-    group.leader.is_exhausted() || group.placement(lws).has_nodes()
+/// Returns whether a group needs no further capacity: it is scheduled, or it has exceeded
+/// `maxGroupRestarts` and stays down.
+fn needs_no_capacity(lws: &Lws, group: &Members) -> bool {
+    group.leader.is_exhausted() || group.placement(lws).is_scheduled()
 }
 
-/// Returns whether a desired group of `lws` asks for room, or is about to.
+/// Returns whether one of the `spec.replicas` groups of `lws` is missing or still needs capacity.
 fn lacks_nodes(lws: &Lws, cache: &Cache) -> bool {
     let desired = unsigned(lws.spec.replicas());
-    let settled = cache
+    let provided = cache
         .leaders_of(lws.key())
         .filter(|leader| cache.is_member(lws, leader) && index_of(lws, leader) < Some(desired))
-        .filter(|leader| is_settled(lws, &cache.members(leader)));
-    count(settled) < desired
+        .filter(|leader| needs_no_capacity(lws, &cache.members(leader)));
+    count(provided) < desired
 }
 
-/// Returns the last time at which a pod of a group was created, or got its answer from the
-/// scheduler. Returns `None` while the group is leaving, or the scheduler has yet to see its pods.
+/// Returns the last time at which a pod of the group was created, bound or found unschedulable.
+/// Returns `None` if the group is terminating, or the scheduler has yet to try its pods.
 fn last_progress(lws: &Lws, group: &Members) -> Option<Timestamp> {
-    // An exhausted group has ended too, but does not return by itself. It must become late, or
-    // its spare would stay until the user acts. Test:
-    // `ordinal_spare_with_nodes_stays_until_the_evicted_index_is_available_or_late`.
+    // Return a time for a group that has exceeded `maxGroupRestarts`, so that the wait for it times
+    // out. Otherwise, its surge group would stay until the user acts.
+    // Test: `scheduled_ordinal_surge_group_stays_until_the_evicted_index_is_available_or_late`.
     if group.placement(lws).is_in_transit() && !group.leader.is_exhausted() {
         return None;
     }
@@ -467,8 +495,8 @@ fn is_rolling(
             && peer.meta.label(ds_label::REVISION) != revision
             && !has_unusable_role(peer, cache)
     };
-    // The condition refers to the template of the spec, also while the set runs its stable
-    // revision.
+    // `UpdateInProgress` stays true while lws has restored the old (stable) template. No rollout
+    // runs then, so ignore the condition.
     let is_updating = find_true(&lws.status.conditions, UPDATE_IN_PROGRESS).is_some()
         && !stable.is_some_and(|it| it.is_in_use);
     workload.and_then(state::rollout_baseline).is_some()
@@ -476,10 +504,11 @@ fn is_rolling(
         || cache.peers_of(lws).any(runs_other_revision)
 }
 
-/// Returns whether no replacement is expected until the user acts, so that waiting would not help.
-// Tests:
-// `no_group_waits_without_the_field_or_in_a_set_that_needs_its_user`, `no_group_waits_in_a_stopped_rollout_of_its_disaggregated_set`.
-fn needs_user(lws: &Lws, is_rolling: bool, cache: &Cache) -> bool {
+/// Returns whether the set is stalled, or its rollout is paused or partitioned. No surge group is
+/// expected until the user acts, so an eviction should not wait for one.
+// Tests: `no_group_waits_without_the_field_or_in_a_set_that_needs_user_action`,
+// `no_group_waits_in_a_stopped_rollout_of_its_disaggregated_set`.
+fn needs_user_action(lws: &Lws, is_rolling: bool, cache: &Cache) -> bool {
     let ds = RoleScope::of(lws, cache).role.map(|(ds, _)| ds);
     let is_ds_stopped = ds.is_some_and(|ds| {
         state::is_ds_paused(&ds.meta) || find_true(&ds.status.conditions, STALLED).is_some()

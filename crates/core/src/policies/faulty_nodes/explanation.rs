@@ -6,13 +6,13 @@ use lws_api::capacity::NodeFailure;
 
 use super::ranking::{NodeRanking, scores};
 
-/// The number of nodes that a message names.
+/// The maximum number of nodes that a message lists by name.
 const NAMED_NODES: usize = 8;
 
-/// Explains why new pods avoid the nodes `avoided`, in sentences that start in lower case.
+/// Returns messages that explain why new pods avoid the `avoided` nodes. Each starts in lower case.
 ///
-/// A node that Kubernetes has named gets a text of its own. The others share one, which accuses
-/// none of them.
+/// A node that Kubernetes has identified as the cause of a failure gets its own message. The other
+/// nodes share one message, which says that one of them may be faulty.
 // Test: `explanation_tells_this_node_from_one_of_these_nodes`.
 pub fn explain_avoided_nodes(
     avoided: &[String],
@@ -46,7 +46,7 @@ pub fn explain_avoided_nodes(
     texts
 }
 
-/// Describes the last of the `failures`, and the last unhealthy device of any.
+/// Describes the most recent of the `failures`, and the device that was last reported as unhealthy.
 fn details(failures: &[&NodeFailure]) -> String {
     let time = |it: &&&NodeFailure| it.time.as_ref().map(|time| time.0);
     let Some(last) = failures.iter().max_by_key(time) else {
@@ -59,7 +59,7 @@ fn details(failures: &[&NodeFailure]) -> String {
         text.push_str(&format!(". Device {device} was reported as Unhealthy"));
     }
     if !last.revision.is_empty() {
-        text.push_str(". That revision has never worked, so check its template first");
+        text.push_str(". That revision has never been available, so check its template first");
     }
     text
 }
@@ -67,7 +67,7 @@ fn details(failures: &[&NodeFailure]) -> String {
 fn likely_cause(ranking: &NodeRanking<'_>) -> String {
     let tiers = Vec::from_iter(ranking.tiers());
     match &tiers[..] {
-        [only] if only.len() == 1 => "That node is a suspect, but may be healthy".to_owned(),
+        [only] if only.len() == 1 => "That node may be faulty, but this is not certain".to_owned(),
         [worst, _, ..] => format!(
             "One of these nodes may be faulty, most likely {}{}",
             if worst.len() > 1 { "one of " } else { "" },

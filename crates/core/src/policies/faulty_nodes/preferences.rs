@@ -1,4 +1,5 @@
-//! The preferred node affinity that steers a new pod away from the suspects.
+//! Builds the preferred node affinity that steers a new pod away from nodes on which groups have
+//! failed.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,26 +12,30 @@ use crate::cache::Cache;
 use crate::model::state::{self, Annotated};
 use crate::model::{Lws, Node};
 
-/// The weight of the term against all suspects, which is the highest that Kubernetes accepts.
+/// The weight of the affinity term that excludes all avoided nodes. Kubernetes accepts no higher
+/// weight.
 const AVOIDED_NODE_WEIGHT: i64 = 100;
-/// The weights of the terms against fewer and fewer of the worst suspects. kube-scheduler scales
-/// the best sum among the nodes that fit to 100, so each tier still outweighs a node's cached
-/// image.
+/// The weights of further affinity terms, each of which excludes fewer nodes: only those with the
+/// most failures. kube-scheduler scales the best score among the feasible nodes to 100, so even a
+/// small weight outweighs a cached image.
 const WORSE_WEIGHTS: [i64; 3] = [20, 4, 1];
-/// The highest [`emphasis`], at which the first of those weights reaches 100.
+/// The largest factor by which the weights are multiplied. It raises the first of [`WORSE_WEIGHTS`]
+/// to the maximum of 100.
 const MAX_EMPHASIS: i64 = 5;
 
 /// The existing nodes that a new pod avoids under `capacityPolicy.avoidNodes`.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct AvoidedNodes {
-    /// The nodes in tiers of equal suspicion, the worst first. No tier is empty.
+    /// The avoided nodes, grouped into tiers with the same failure score, worst first. No tier is
+    /// empty.
     pub ranking: Vec<Vec<Arc<Node>>>,
 }
 
 impl AvoidedNodes {
-    /// Returns the nodes for a pod of `lws` and `revision` that is created at `now`.
+    /// Returns the nodes that a pod of `lws` and `revision` should avoid if it is created at `now`.
     pub fn of(lws: &Lws, revision: &str, cache: &Cache, now: Timestamp) -> Self {
-        // An admission policy may forbid the preferences themselves.
+        // If the API server has rejected a pod for a reason other than quota, avoid no nodes. An
+        // admission policy may forbid the added node affinity.
         // Test: `retry_of_a_rejected_pod_has_no_preferences_unless_it_lacked_quota`.
         if lws.has_failed_write() && !lws.exceeds_quota() {
             return Self::default();
@@ -38,7 +43,9 @@ impl AvoidedNodes {
         let Some(log) = cache.failure_log_for(lws) else {
             return Self::default();
         };
-        // A group that only crashes now and then serves more on its suspects than in a small rack.
+        // Avoiding nodes could send the group to a rack that is too small for it. Take that risk
+        // only after a failed start, because a group that crashes occasionally still serves most of
+        // the time.
         // Test: `crashes_alone_send_no_group_where_it_could_stay_down`.
         if risks_a_small_rack(lws) && !log.failures.values().any(|it| it.failed_start) {
             return Self::default();
@@ -53,10 +60,12 @@ impl AvoidedNodes {
         }
     }
 
-    /// Returns the terms to append to the `own` preferred node affinity of `pod`.
+    /// Returns the terms to append to the preferred node affinity of `pod`, whose existing terms
+    /// are `own`.
     pub(crate) fn terms(&self, pod: &impl Annotated, own: &[Value]) -> Vec<Value> {
         let terms = against(pod, &self.ranking, emphasis(own));
-        // A pod can be admitted twice, for example when it is restored from a backup.
+        // Do not add the terms twice. A pod can be admitted again, for example when it is restored
+        // from a backup.
         if terms.first().is_some_and(|term| own.contains(term)) {
             return Vec::new();
         }
@@ -64,8 +73,8 @@ impl AvoidedNodes {
     }
 }
 
-/// Returns whether a group of `lws` has just met a topology domain that was too small, or could not
-/// yield in one.
+/// Returns whether a group of `lws` could get stuck in a topology domain that is too small. Either
+/// that has just happened, or lws could not recreate the group in another domain.
 fn risks_a_small_rack(lws: &Lws) -> bool {
     let reclaims = lws.status.reclaims.as_ref();
     reclaims.is_some_and(|it| !it.avoided_domains.is_empty())
@@ -73,10 +82,10 @@ fn risks_a_small_rack(lws: &Lws) -> bool {
         || (lws.spec.group_topology().is_some() && lws.spec.scheduling_deadline().is_none())
 }
 
-/// Returns the factor for the weights against suspects. kube-scheduler gives a cached image half
-/// the score of the best node preference. So a suspect that meets the pod's `own` terms wins,
-/// unless ours weigh more than twice as much.
-// Test: `terms_against_suspects_outweigh_heavy_own_terms`.
+/// Returns the factor for the weights of lws's affinity terms, so that they outweigh the pod's
+/// `own` terms. They must weigh more than twice as much, because kube-scheduler gives a cached
+/// image half the score of the best node preference.
+// Test: `terms_against_avoided_nodes_outweigh_heavy_own_terms`.
 fn emphasis(own: &[Value]) -> i64 {
     let sum: i64 = own.iter().map(weight).sum();
     (1 + 2 * sum / AVOIDED_NODE_WEIGHT).min(MAX_EMPHASIS)
@@ -91,16 +100,16 @@ fn term(weight: i64, preference: Value) -> Value {
     Value::from_iter([("weight", weight.into()), ("preference", preference)])
 }
 
-/// Returns the terms that make the pod prefer every other node to the suspects, and a later one of
-/// their `tiers` to an earlier one.
+/// Returns the affinity terms that make `pod` prefer any other node to the nodes in `tiers`. Among
+/// those nodes, the pod prefers the later tiers, which have fewer failures.
 ///
-/// With exclusive placement, the first pod chooses the topology domain for the others, which may
-/// then need each of its nodes. So the pod also prefers the domains without a suspect.
+/// With exclusive placement, the first pod chooses the topology domain, and the group may need
+/// every node in it. So the pod also prefers domains without an avoided node.
 fn against(pod: &impl Annotated, tiers: &[Vec<Arc<Node>>], emphasis: i64) -> Vec<Value> {
     if tiers.is_empty() {
         return Vec::new();
     }
-    // One term cannot weigh more, so it is repeated.
+    // A term's weight cannot exceed 100, so repeat the term instead.
     let copies = usize::try_from(emphasis).unwrap_or(1);
     let mut terms = vec![term(AVOIDED_NODE_WEIGHT, none_of(tiers)); copies];
     let worse = (1..tiers.len()).take(WORSE_WEIGHTS.len()).rev();
@@ -123,8 +132,9 @@ fn against(pod: &impl Annotated, tiers: &[Vec<Arc<Node>>], emphasis: i64) -> Vec
     terms
 }
 
-/// Returns the selector for all nodes but those of `tiers`. The hostname label can differ from the
-/// name, and a field requirement takes only one value.
+/// Returns a node selector term that excludes the nodes in `tiers`. It matches `metadata.name`,
+/// because the hostname label can differ from the node's name. Each node needs its own requirement,
+/// because `matchFields` takes only one value.
 fn none_of<'a>(tiers: impl IntoIterator<Item = &'a Vec<Arc<Node>>>) -> Value {
     let fields = tiers.into_iter().flatten().map(|node| {
         let name = &*node.meta.key.name;

@@ -11,16 +11,16 @@ use crate::model::KUEUE_TIMEOUT;
 use crate::model::state::failure_log::FailureLog;
 use crate::model::state::recent_failures::STARTUP_DEADLINE_EXCEEDED;
 
-/// The *suspects* of a set: the nodes that its new pods avoid. The worst come first.
+/// The nodes that the new pods of a set avoid, sorted by failure score, worst first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct NodeRanking<'a>(Vec<(&'a str, FailureScore)>);
 
-/// The evidence against a node. The fields are compared in order.
+/// The failures that count against a node. Scores are compared field by field, in this order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct FailureScore {
-    /// The failed starts since the last failure of a ready group. An earlier outage of the model
-    /// store can have left many on healthy nodes, which would keep the group on a node that has
-    /// just broken.
+    /// The failed starts since the last failure of a ready group. These rank first, because an
+    /// earlier outage of the model store can leave many failed starts on healthy nodes. Those must
+    /// not outweigh a node that has just broken.
     // Test: `failed_starts_of_an_earlier_incident_only_break_ties`.
     current_starts: Tally,
     failed_starts: Tally,
@@ -31,7 +31,7 @@ pub(super) struct FailureScore {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Tally {
     failures: i32,
-    /// Those of them in which the pod on this node was the first to fail.
+    /// The failures in which the pod on this node was the first of its group to fail.
     began_here: i32,
 }
 
@@ -43,11 +43,12 @@ impl Tally {
 }
 
 impl<'a> NodeRanking<'a> {
-    /// Returns the suspects for a pod of `revision`, or with `None` those for any pod.
+    /// Ranks the nodes that a pod of `revision` should avoid. With `None`, the failures of all
+    /// revisions count.
     ///
-    /// A bad image fails everywhere, so the failures of a revision that has never worked steer only
-    /// that revision.
-    // Test: `revision_that_has_never_worked_steers_only_itself`.
+    /// The failures of a revision that has never been available apply only to its own pods, because
+    /// a bad image fails on every node.
+    // Test: `failures_of_a_never_available_revision_apply_only_to_that_revision`.
     pub fn of(log: &'a FailureLog, revision: Option<&str>, now: Timestamp) -> Self {
         let applies = |it: &&NodeFailure| {
             it.revision.is_empty() || revision.is_none_or(|revision| revision == it.revision)
@@ -58,7 +59,8 @@ impl<'a> NodeRanking<'a> {
             let recent = failures.filter(|it| !has_expired(it, policy.period(), now));
             let counts = counts(recent.clone());
             for (node, score) in scores(recent) {
-                // Leaving costs a cold start, and a retry on the same nodes cures most failures.
+                // Avoid a node only after `afterFailures` failures. A retry on the same nodes
+                // usually succeeds, and other nodes need a cold start.
                 // Test: `every_failure_counts_once_and_a_missed_startup_deadline_twice`.
                 if counts.get(node) >= Some(&policy.after_failures()) {
                     let highest = ranking.entry(node).or_default();
@@ -71,9 +73,9 @@ impl<'a> NodeRanking<'a> {
 
     pub(super) fn ranked(ranking: BTreeMap<&'a str, FailureScore>) -> Self {
         let mut ranking = Vec::from_iter(ranking);
-        // The crash that began an incident would break every tie in the same way. With two faulty
-        // nodes, the group would then alternate between the same two sets of nodes. So it breaks
-        // a tie only until the second failed start, and only if it points to a node.
+        // Stop using crashes to break ties once a node has failed starts. After one failed start,
+        // count only the crashes that began on the node, and after two, count none. Otherwise, with
+        // two faulty nodes, the group would alternate between the same two sets of nodes.
         // Test: `nodes_with_the_most_failures_are_the_worst`.
         for (_, score) in &mut ranking {
             match score.failed_starts.failures {
@@ -87,20 +89,20 @@ impl<'a> NodeRanking<'a> {
         Self(ranking)
     }
 
-    /// Returns the names in alphabetical order.
+    /// Returns the names of the avoided nodes in alphabetical order.
     pub fn names(&self) -> BTreeSet<&'a str> {
         self.0.iter().map(|(node, _)| *node).collect()
     }
 
-    /// Returns the names in *tiers* of equal suspicion, the worst first.
+    /// Returns the names of the avoided nodes, grouped into tiers with the same score, worst first.
     pub fn tiers(&self) -> impl Iterator<Item = Vec<&'a str>> {
         let tiers = self.0.chunk_by(|(_, one), (_, other)| one == other);
         tiers.map(|tier| tier.iter().map(|(node, _)| *node).collect())
     }
 }
 
-/// Returns the count of each node toward `afterFailures`. A missed startup deadline, also that of
-/// Kueue, counts twice, because each attempt can cost an hour.
+/// Returns how many failures of each node count toward `afterFailures`. A missed startup deadline
+/// or a Kueue timeout counts twice, because each such start can take an hour.
 fn counts<'a>(failures: impl Iterator<Item = &'a NodeFailure>) -> BTreeMap<&'a str, i32> {
     let mut counts: BTreeMap<&str, i32> = BTreeMap::new();
     for failure in failures {
@@ -115,7 +117,7 @@ fn counts<'a>(failures: impl Iterator<Item = &'a NodeFailure>) -> BTreeMap<&'a s
     counts
 }
 
-/// Returns the evidence against each node of the `failures`.
+/// Returns the score of each node that one of the `failures` counts against.
 pub(super) fn scores<'a>(
     failures: impl Iterator<Item = &'a NodeFailure> + Clone,
 ) -> BTreeMap<&'a str, FailureScore> {

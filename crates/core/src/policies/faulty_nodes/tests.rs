@@ -9,7 +9,7 @@ use crate::model::KUEUE_TIMEOUT;
 use crate::model::state::failure_log::FailureLog;
 use crate::testing::{CacheExt, NOW, at, demo, failure_log, node, parse_conditions};
 
-/// Builds a log in which one failure makes a suspect.
+/// Builds a log in which a node is avoided after one failure.
 fn log(failures: &str) -> FailureLog {
     let mut log = failure_log(failures);
     log.policies[0].after_failures = Some(1);
@@ -70,8 +70,8 @@ fn every_failure_counts_once_and_a_missed_startup_deadline_twice() {
 }
 
 /// Returns the most starts that can still fail after `failures`, if the node `a` is faulty and the
-/// group needs all `nodes` but one. The scheduler leaves out any of the worst suspects, or any node
-/// if there is no suspect.
+/// group needs all `nodes` but one. The scheduler omits any node of the worst tier, or any node at
+/// all if none is avoided.
 fn most_wasted_starts(nodes: &str, failures: &str) -> usize {
     assert!(failures.len() < 100, "the search does not end: {failures}");
     let tiers = tiers(&failure_log(failures), None);
@@ -142,7 +142,7 @@ fn crashes_alone_send_no_group_where_it_could_stay_down() {
 }
 
 #[test]
-fn revision_that_has_never_worked_steers_only_itself() {
+fn failures_of_a_never_available_revision_apply_only_to_that_revision() {
     let mut log = log("ab! C!");
     log.failures.get_mut("000").unwrap().revision = "v2".to_owned();
     for (revision, expected) in [(Some("v1"), "c"), (Some("v2"), "c ab"), (None, "c ab")] {
@@ -166,7 +166,7 @@ fn failures_that_version_0_6_has_stored_count_against_their_node() {
 }
 
 #[test]
-fn only_the_worst_of_very_many_suspects_are_avoided() {
+fn only_the_worst_of_very_many_failing_nodes_are_avoided() {
     let mut log = log("a! a! z! z!");
     for (uid, first) in [("000", 0), ("001", 100)] {
         let nodes = (first..first + 100).map(|index| format!("n{index}"));
@@ -202,7 +202,7 @@ fn explanation_tells_this_node_from_one_of_these_nodes() {
         (
             "b!",
             "new pods avoid node b after 1 failure(s) of a group, the last in pod p0 (Error). \
-             That node is a suspect, but may be healthy",
+             That node may be faulty, but this is not certain",
         ),
     ] {
         assert_eq!(explained(&log(failures)), [expected]);

@@ -1,12 +1,12 @@
-//! The releases of upstream, and what each does to the pods of a set that it takes over.
+//! Predicts what each upstream release does to the pods of a set that it takes over from lws.
 //!
-//! v0.10 was tried. The later ones are judged by their source. See
-//! `docs/getting-started/switch-back.md`.
+//! The behavior of v0.10 was tested. The behavior of later releases is inferred from their source
+//! code. See `docs/getting-started/switch-back.md`.
 
-/// A release of upstream, as far as the differences matter.
+/// An upstream release. Releases that behave the same share a variant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::Display)]
 pub enum Release {
-    /// The way back is not supported.
+    /// A release before v0.10. Switching back to it is not supported.
     #[strum(serialize = "a release before v0.10")]
     Older,
     #[strum(serialize = "v0.10")]
@@ -38,34 +38,37 @@ impl Release {
 /// The properties of a set that decide how a release treats it.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SetFacts {
-    /// The set or one of its roles has `groupIdentity: Hash`.
+    /// Whether the set or one of its roles has `groupIdentity: Hash`.
     pub has_hash_identity: bool,
-    /// A field of v1.0.0 that shapes the pods, and that v0.x may lack.
+    /// A field in use that affects the pods, and that upstream v1.0.0 has but v0.x may lack.
     pub recent_field: Option<&'static str>,
-    /// It is a DisaggregatedSet, and lws or v1.0.0 has created its current revision.
+    /// Whether the set is a DisaggregatedSet whose current revision was created by lws or by
+    /// upstream v1.0.0.
     pub has_recent_revision: bool,
-    /// Even v1.0.0 would give that revision another name.
+    /// Whether upstream v1.0.0 would compute a different hash for the current revision.
     pub is_renamed: bool,
     pub has_claim_templates: bool,
 }
 
 /// The effect of a release on the pods of a set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub enum ReleaseEffect {
     Stays,
-    /// It replaces them in a rollout.
+    /// The release replaces the pods in a rollout.
     Rolls,
-    /// The rollout also gives them new, empty PersistentVolumeClaims.
+    /// The release replaces the pods in a rollout, and gives them new, empty
+    /// PersistentVolumeClaims.
     RollsWithNewClaims,
-    /// It may drop this field, and then restart or remove them.
+    /// The release may drop this field, and then restart or remove the pods.
     MayDrop(&'static str),
     /// Hash identity is known to work only in a later patch release.
     NeedsPatchRelease,
-    /// It knows no Hash identity, and starts a StatefulSet beside the Deployment.
+    /// The release does not support Hash identity. It creates a StatefulSet next to the Deployment,
+    /// which duplicates the groups.
     Duplicates,
 }
 
-impl Outcome {
+impl ReleaseEffect {
     /// Returns everything that `release` does to a set, the worst first.
     pub fn of(set: SetFacts, release: Release) -> Vec<Self> {
         let is_v0 = release < Release::V1_0;
@@ -76,7 +79,7 @@ impl Outcome {
             _ => {}
         }
         outcomes.extend(set.recent_field.filter(|_| is_v0).map(Self::MayDrop));
-        // In v0.x, the name of a revision follows from fewer fields.
+        // Upstream v0.x hashes fewer fields, so it computes a different hash for a recent revision.
         let is_renamed = set.is_renamed || (set.has_recent_revision && is_v0);
         match (is_renamed, set.has_claim_templates) {
             (true, true) => outcomes.push(Self::RollsWithNewClaims),
@@ -90,8 +93,8 @@ impl Outcome {
 
 #[cfg(test)]
 mod tests {
-    use super::Outcome::*;
     use super::Release::*;
+    use super::ReleaseEffect::*;
     use super::*;
 
     #[test]
@@ -142,13 +145,14 @@ mod tests {
             (claims, [emptied, emptied, emptied, Stays]),
             (renamed, [Rolls; 4]),
         ] {
-            let outcomes = [V0_10, V0_11, V0_11_1, V1_0].map(|release| Outcome::of(set, release));
+            let outcomes =
+                [V0_10, V0_11, V0_11_1, V1_0].map(|release| ReleaseEffect::of(set, release));
             assert_eq!(outcomes, expected.map(|it| vec![it]), "{set:?}");
         }
         let both = SetFacts {
             has_hash_identity: true,
             ..claims
         };
-        assert_eq!(Outcome::of(both, V0_11), [NeedsPatchRelease, emptied]);
+        assert_eq!(ReleaseEffect::of(both, V0_11), [NeedsPatchRelease, emptied]);
     }
 }

@@ -113,7 +113,7 @@ fn cause_that_a_stalled_ds_quotes_from_its_child_is_shown_once() {
 #[test]
 fn ds_shows_the_remedy_of_a_rollout_that_its_limits_hold() {
     let message = "LeaderWorkerSet llm: 1 group(s) cannot be scheduled. If the new groups need \
-                   the room, raise maxUnavailable";
+                   the capacity, raise maxUnavailable";
     let progressing = merged(
         condition("Progressing", "True"),
         json!({"message": message}),
@@ -121,7 +121,7 @@ fn ds_shows_the_remedy_of_a_rollout_that_its_limits_hold() {
     let status = json!({"conditions": [progressing]});
     let ds = from_json(json!({"metadata": {"name": "pd"}, "spec": {}, "status": status}));
     let roles = DsReport::new(&ds, &[], Vec::new(), healthy().now);
-    let expected = "If the new groups need the room, raise maxUnavailable";
+    let expected = "If the new groups need the capacity, raise maxUnavailable";
     assert_eq!(roles.reason.as_deref(), Some(expected));
 }
 

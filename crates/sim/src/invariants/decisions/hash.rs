@@ -46,7 +46,7 @@ pub(super) fn check_lws_plan(
     let deletes_pod = |step: &&Step| {
         let is_pod = step.intent.target().kind == Kind::Pod;
         // `invariants::commits` verifies that a pod that is deleted as an obsolete orphan is a
-        // worker without an owner, and that one that gives up its quota is gated.
+        // worker without an owner, and that a pod that is deleted to free quota is gated.
         is_pod
             && !matches!(step.reason, Reason::OrphanObsolete | Reason::QuotaNeeded)
             && matches!(step.intent, Intent::Delete { .. })
@@ -80,8 +80,8 @@ fn replica_set_id(pod: &Pod) -> (&str, &str) {
     (get(label::REVISION), get(label::POD_TEMPLATE_HASH))
 }
 
-/// Checks that ungated leaders fit within `replicas` plus the spares, and that one stays gated per
-/// terminating group that gets a replacement.
+/// Checks that ungated leaders fit within `replicas` plus the surge groups of evictions, and that
+/// one leader stays gated per terminating group that gets a replacement.
 ///
 /// `ungated` are the leaders whose scheduling gate the plan removes.
 fn check_ungating(

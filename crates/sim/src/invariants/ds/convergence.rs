@@ -1,5 +1,5 @@
-//! The promises that are checked once a cluster with a DisaggregatedSet has converged: faults have
-//! ended and no more writes occur.
+//! The properties that are checked once a cluster with a DisaggregatedSet has converged: faults
+//! have ended and no more writes occur.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,10 +17,10 @@ use crate::invariants::{Invariant, Violation};
 
 const IMAGE: &str = "/spec/leaderWorkerTemplate/workerTemplate/spec/containers/0/image";
 
-/// Checks a converged cluster. `may_stall` means that it may be too small for the rollout.
+/// Checks a converged cluster. `may_stall` means that the cluster may be too small for the rollout.
 ///
 /// # Errors
-/// The first broken promise.
+/// The first violated property.
 pub fn check_converged(store: &Store, history: &History, may_stall: bool) -> Result<(), Violation> {
     let Some(ds) = store.get(&ds_user::key()) else {
         return deletion_leaves_nothing_behind(store);
@@ -78,7 +78,7 @@ impl Converged<'_> {
             return Ok(());
         }
         if may_stall && is_condition_true(self.ds, "SurgeEviction") {
-            // A spare keeps the set available while the evicted index lacks room.
+            // A surge group keeps the set available while the evicted index lacks capacity.
             return Ok(());
         }
         for slice in self.slices() {

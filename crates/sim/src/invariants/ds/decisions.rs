@@ -1,6 +1,6 @@
-//! The promises that are checked for every plan of a DisaggregatedSet, against its snapshot.
+//! The properties that are checked for every plan of a DisaggregatedSet, against its snapshot.
 //!
-//! Those about the replica counts of a rollout are in [`properties`].
+//! The properties of the replica counts in a rollout are in [`properties`].
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ use crate::invariants::{Invariant, Violation};
 /// Checks planned steps, including status writes. `events` are those that the plan emits.
 ///
 /// # Errors
-/// The first broken promise.
+/// The first violated property.
 pub fn check_decision(
     snapshot: &DsSnapshot,
     steps: &[Step],
@@ -44,7 +44,7 @@ pub fn check_decision(
             plan.new_children_start_empty()?;
             plan.revisions_are_retired_before_deletion()?;
             plan.last_old_revision_stays_until_the_new_one_is_ready()?;
-            plan.rollout_step_keeps_its_properties(events, now)?;
+            plan.rollout_step_satisfies_its_properties(events, now)?;
         } else {
             plan.roles_scale_directly()?;
         }
@@ -206,7 +206,7 @@ impl<'a> SlicePlan<'a> {
     ///
     /// Slices with sub-roles are skipped, because one of their steps takes several reconciles. The
     /// suite `limits` checks them against the stored pods.
-    fn rollout_step_keeps_its_properties(
+    fn rollout_step_satisfies_its_properties(
         &self,
         events: &[Event],
         now: Timestamp,

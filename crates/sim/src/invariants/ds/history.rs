@@ -33,7 +33,7 @@ pub struct History {
     pub tampered: BTreeSet<String>,
     /// UIDs of the children that were scaled while their rollout was stopped.
     pub scaled_while_stopped: BTreeSet<String>,
-    /// The UIDs of the leaders that were deleted to make room for another group.
+    /// The UIDs of the leaders that were deleted to free capacity for another group.
     pub displaced: BTreeSet<String>,
     /// Something other than the controller removed a ready group or edited a child.
     pub disrupted: bool,

@@ -1,13 +1,13 @@
-//! The promises that every step of a DisaggregatedSet rollout keeps.
+//! The properties that every step of a DisaggregatedSet rollout must satisfy.
 //!
-//! Source: "Roll out a change" in `docs/tasks/prefill-decode.md`. The promise that a rollout
-//! finishes is checked on [convergence](super::check_converged).
+//! Source: "Roll out a change" in `docs/tasks/prefill-decode.md`. That a rollout finishes is
+//! checked on [convergence](super::check_converged).
 
 use super::rollout_step::{Revision, Role, RolloutStep};
 use crate::invariants::Invariant::{RoleLimits, RolesAdvanceTogether, WholeRevisions};
 use crate::invariants::Violation;
 
-/// The check of one promise.
+/// The check of one property.
 pub type Property = fn(&RolloutStep) -> Result<(), Violation>;
 
 const PROPERTIES: [Property; 10] = [
@@ -15,7 +15,7 @@ const PROPERTIES: [Property; 10] = [
     old_revisions_keep_all_roles_or_none,
     roles_keep_their_floor,
     roles_stay_within_their_ceiling,
-    availability_fallback_gives_up_one_group,
+    availability_fallback_lowers_the_floor_by_one_group,
     bootstrap_surge_adds_one_group,
     capacity_is_released_only_for_pods_that_lack_it,
     roles_retire_in_proportion,
@@ -23,10 +23,10 @@ const PROPERTIES: [Property; 10] = [
     immediate_scale_ups_do_not_wait,
 ];
 
-/// Checks a step.
+/// Checks a step against all properties.
 ///
 /// # Errors
-/// The first broken promise.
+/// The first violated property.
 pub fn check(step: &RolloutStep) -> Result<(), Violation> {
     let step = &step.with_new_names();
     for property in PROPERTIES {
@@ -92,7 +92,9 @@ pub fn roles_stay_within_their_ceiling(step: &RolloutStep) -> Result<(), Violati
 
 /// `AvailabilityFallback` occurs only after new pods have lacked capacity for a minute. It lowers
 /// each floor by one group, and keeps the last serving group of a role.
-pub fn availability_fallback_gives_up_one_group(step: &RolloutStep) -> Result<(), Violation> {
+pub fn availability_fallback_lowers_the_floor_by_one_group(
+    step: &RolloutStep,
+) -> Result<(), Violation> {
     if !step.announces_fallback {
         return Ok(());
     }
@@ -141,9 +143,11 @@ fn capacity_is_released_only_for_pods_that_lack_it(step: &RolloutStep) -> Result
     Ok(())
 }
 
-/// No role of an old revision is scaled down far ahead of the others. The
-/// exceptions are groups above `replicas + maxSurge`, and a single group that makes room when
-/// waiting would not help or with `ReleasingCapacity`.
+/// No role of an old revision is scaled down far ahead of the others. These groups are exempt:
+///
+/// - Groups above `replicas + maxSurge`.
+/// - A single group that is retired to free capacity, if waiting would not help or the step emits
+///   `ReleasingCapacity`.
 pub fn roles_retire_in_proportion(step: &RolloutStep) -> Result<(), Violation> {
     let is_stuck = step
         .roles
@@ -226,9 +230,10 @@ fn falls_below(step: &RolloutStep, role: &Role, limit: i64) -> bool {
         || (step.serving(role).falls_below(limit) && !allows_outage(step))
 }
 
-/// Returns whether the retired revision may stop serving. A floor of 0 speaks only for its own
-/// role. The others lose their service only for lack of room, and with `maxUnavailable: 0` only
-/// if a role stays down anyway.
+/// Returns whether the retired revision may stop serving.
+///
+/// A floor of 0 allows an outage only of its own role. The other roles may stop serving only if new
+/// pods lack capacity. If a role has `maxUnavailable: 0`, some role must also stay down anyway.
 fn allows_outage(step: &RolloutStep) -> bool {
     step.retired().any(|old| {
         let roles = || step.roles.iter().filter(|role| old.has(role));
@@ -254,10 +259,10 @@ fn ceiling(step: &RolloutStep, role: &Role) -> i64 {
 }
 
 /// Returns how many of the groups that the step adds to a role are above its ceiling. Groups that
-/// the same step removes make no room, because that write can fail.
+/// the same step removes still count against the ceiling, because their removal can fail.
 fn added_above_ceiling(step: &RolloutStep, role: &Role) -> i64 {
-    let capacity = (ceiling(step, role) - step.replicas(role).before).max(0);
-    (step.new.groups(role).replicas.added() - capacity).max(0)
+    let below_ceiling = (ceiling(step, role) - step.replicas(role).before).max(0);
+    (step.new.groups(role).replicas.added() - below_ceiling).max(0)
 }
 
 /// Returns whether a role has no new group yet, or all new groups of the slice are ready.

@@ -98,7 +98,8 @@ pub fn is_paused(snapshot: &DsSnapshot) -> bool {
     snapshot.ds.meta.annotation(ds_annotation::PAUSED) == "true"
 }
 
-/// Returns whether a pause, a move, a limit on slices or a running deadline can stop a rollout.
+/// Returns whether a pause, a surge eviction, a limit on slices or a running deadline can stop a
+/// rollout.
 pub fn may_stop(snapshot: &DsSnapshot) -> bool {
     let progress = snapshot.ds.status.rollout_progress.as_ref();
     let mut children = snapshot.children.list.iter();

@@ -1,4 +1,4 @@
-//! The promises that the scaling of a stopped rollout keeps.
+//! The properties that the scaling of a stopped rollout must satisfy.
 //!
 //! Source: "Stopped rollouts" in `docs/design/disaggregatedset.md`.
 
@@ -9,7 +9,7 @@ use crate::invariants::Violation;
 /// Checks a step. `desired` returns the replicas of a role, or `None` if it was removed.
 ///
 /// # Errors
-/// The first broken promise.
+/// The first violated property.
 pub fn check(step: &RolloutStep, desired: impl Fn(&str) -> Option<i64>) -> Result<(), Violation> {
     for role in &step.roles {
         if let Some(message) = violated_property(step, role, desired(&role.name)) {

@@ -308,8 +308,8 @@ impl GangLws<'_> {
         }
     }
 
-    /// Returns whether `leader` may wait for the order of a rollout with surge, because a group of
-    /// its revision has started and finds no room.
+    /// Returns whether `leader` may stay gated in a rollout with surge, because an earlier group of
+    /// its revision has started and lacks capacity.
     fn follows_pending_group(&self, leader: &Value) -> bool {
         let limits = &self.lws["spec"]["rolloutStrategy"]["rollingUpdateConfiguration"];
         let is_pending = |pod: &Arc<Value>| {

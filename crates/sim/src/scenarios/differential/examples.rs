@@ -1,4 +1,5 @@
-//! Stories that once ended worse with the policies. The seed selects the variant of each.
+//! Experiments that once ended worse with the policies than without. The seed selects the variant
+//! of each.
 
 use crate::scenarios::experiment::Incident::*;
 use crate::scenarios::experiment::{
@@ -6,7 +7,7 @@ use crate::scenarios::experiment::{
 };
 use crate::scenarios::prelude::{BROKEN, MISTYPED, json};
 
-/// A name, and the story for a seed.
+/// A name, and a function that returns the experiment for a seed.
 type Example = (&'static str, fn(u64) -> Experiment);
 
 /// Any 4 successive seeds cover both identities, for a LeaderWorkerSet and a DisaggregatedSet.
@@ -40,7 +41,7 @@ fn readme_set(seed: u64, groups: i64) -> Experiment {
 
 pub fn all() -> Vec<Example> {
     vec![
-        ("corrected_image_starts_in_the_only_room", |seed| {
+        ("corrected_image_starts_on_the_only_nodes", |seed| {
             Experiment {
                 first_image: MISTYPED,
                 events: vec![(1, Rollout("v2"))],
@@ -61,7 +62,7 @@ pub fn all() -> Vec<Example> {
                 ..readme_set(seed, 2)
             }
         }),
-        ("stalled_surge_gives_way_to_the_drained_group", |seed| {
+        ("stalled_surge_is_reclaimed_for_the_drained_group", |seed| {
             let experiment = readme_set(seed, 1);
             let deadline = experiment.policies["progressDeadlineSeconds"].as_u64();
             Experiment {
@@ -74,7 +75,7 @@ pub fn all() -> Vec<Example> {
             }
         }),
         (
-            "mistyped_surge_gives_way_to_the_group_of_a_lost_node",
+            "mistyped_surge_is_reclaimed_for_the_group_of_a_lost_node",
             |seed| {
                 let experiment = readme_set(2 * seed + 1, 1);
                 Experiment {
@@ -84,8 +85,9 @@ pub fn all() -> Vec<Example> {
                 }
             },
         ),
-        ("mistyped_surge_gives_up_room_that_appears_later", |seed| {
-            Experiment {
+        (
+            "mistyped_surge_releases_capacity_that_appears_later",
+            |seed| Experiment {
                 neighbor_size: 2,
                 events: vec![
                     (1, Outage(0, FOREVER)),
@@ -93,15 +95,18 @@ pub fn all() -> Vec<Example> {
                     (100, NeighborCrash),
                 ],
                 ..readme_set(2 * seed + 1, 1)
+            },
+        ),
+        ("pending_surge_group_ends_with_its_drain", |seed| {
+            Experiment {
+                neighbor_size: 2,
+                events: vec![(1, CancelledDrain(0)), (10, NeighborCrash)],
+                ..readme_set(seed, 1)
             }
         }),
-        ("pending_spare_ends_with_its_drain", |seed| Experiment {
-            neighbor_size: 2,
-            events: vec![(1, CancelledDrain(0)), (10, NeighborCrash)],
-            ..readme_set(seed, 1)
-        }),
-        ("partial_spare_yields_to_a_smaller_neighbor", |seed| {
-            Experiment {
+        (
+            "partially_scheduled_surge_group_is_reclaimed_for_a_smaller_neighbor",
+            |seed| Experiment {
                 is_hash: seed % 2 == 1,
                 replicas: vec![1],
                 neighbor_size: 1,
@@ -111,10 +116,10 @@ pub fn all() -> Vec<Example> {
                 }),
                 events: vec![(1, Drain(0, Some(0))), (10, NeighborCrash)],
                 ..Experiment::default()
-            }
-        }),
+            },
+        ),
         (
-            "group_that_never_loads_gives_way_after_the_deadline",
+            "group_that_never_loads_is_reclaimed_after_the_deadline",
             |seed| Experiment {
                 first_image: BROKEN,
                 policies: json!({"capacityPolicy": {}, "progressDeadlineSeconds": PROGRESS_DEADLINE}),
@@ -169,7 +174,7 @@ pub fn all() -> Vec<Example> {
             events: vec![(1, Outage(0, 45))],
             ..Experiment::default()
         }),
-        ("pending_spare_leaves_the_own_budget_open", |seed| {
+        ("pending_surge_group_leaves_the_own_budget_open", |seed| {
             Experiment {
                 has_own_budget: true,
                 events: vec![(1, Drain(0, Some(0)))],
@@ -185,7 +190,7 @@ pub fn all() -> Vec<Example> {
                 ..ordinal_set(seed)
             }
         }),
-        ("spare_leaves_the_quota_to_evicted_groups", |seed| {
+        ("surge_group_leaves_the_quota_to_evicted_groups", |seed| {
             Experiment {
                 has_quota: true,
                 pods_per_node: 4,
@@ -193,7 +198,7 @@ pub fn all() -> Vec<Example> {
                 ..any_set(seed)
             }
         }),
-        ("spare_leaves_the_quota_to_a_crashed_group", |seed| {
+        ("surge_group_leaves_the_quota_to_a_crashed_group", |seed| {
             Experiment {
                 has_quota: true,
                 policies: json!({"disruptionPolicy": {"waitForReplacementSeconds": WAIT}}),
@@ -201,20 +206,22 @@ pub fn all() -> Vec<Example> {
                 ..any_set(seed)
             }
         }),
-        ("ordinal_spare_serves_if_the_node_never_returns", |seed| {
-            Experiment {
+        (
+            "ordinal_surge_group_serves_if_the_node_never_returns",
+            |seed| Experiment {
                 free_pods: 2,
                 events: vec![(1, Drain(0, None))],
                 ..ordinal_set(seed)
-            }
-        }),
-        ("ordinal_spare_serves_after_two_drains_at_once", |seed| {
-            Experiment {
+            },
+        ),
+        (
+            "ordinal_surge_group_serves_after_two_drains_at_once",
+            |seed| Experiment {
                 free_pods: 2,
                 events: vec![(1, Drain(0, None)), (0, Drain(2, None))],
                 ..ordinal_set(seed)
-            }
-        }),
+            },
+        ),
         ("cancelled_drain_beside_a_hung_group", |seed| Experiment {
             free_pods: 2,
             policies: json!({"disruptionPolicy": {"waitForReplacementSeconds": WAIT}}),

@@ -1,8 +1,9 @@
-//! The circumstances in which a policy has a known price. `docs/design/testing.md` lists the same.
+//! The circumstances in which a policy is known to cause a loss. `docs/design/testing.md` lists the
+//! same.
 //!
-//! That price depends on where and when pods start, so a margin for it would be wide enough to hide
-//! a restart. So the price must stay within a [`Limit`], and the story must also pass without the
-//! circumstance.
+//! That loss depends on where and when pods start, so a margin for it would be wide enough to hide
+//! a restart. Instead, the loss must stay within a [`Limit`], and the experiment must also pass
+//! without the circumstance.
 
 use super::Limit;
 use crate::actors::kubelet::GpuFault::HangsOnceReady;
@@ -13,12 +14,12 @@ use crate::scenarios::prelude::BROKEN;
 /// A circumstance in which a set can serve less with a policy than without.
 #[derive(Clone, Copy, Debug, strum::EnumIter)]
 pub enum TradeOff {
-    /// A policy moves a group at another moment, when other nodes are free. They can be cold.
+    /// A policy replaces a group at another moment, when other nodes are free. They can be cold.
     ColdNodes,
     /// A drain that waits returns its node later, while another group needs it.
     LateReturn,
-    /// A rollout ends a move that lacks nodes, or waits for one and then meets another event. The
-    /// control has already restarted the group.
+    /// A rollout ends a surge eviction that lacks nodes, or waits for a surge eviction and then
+    /// meets another event. The control has already restarted the group.
     RolloutDuringSurgeEviction,
     /// A drained old role takes back the nodes of new groups that are loading, because those may
     /// hang. If they were good, and the limits then retire that role, they have loaded in vain.
@@ -38,7 +39,7 @@ impl TradeOff {
     pub fn limit(self, loss: Loss, experiment: &Experiment) -> Limit {
         let passing = |loads| Limit { groups: 0, loads };
         match (self, loss) {
-            // A moved group loads on cold nodes, whereas that of the control finds warm ones.
+            // A replacement loads on cold nodes, whereas that of the control finds warm ones.
             (Self::ColdNodes, Loss::ServingSeconds | Loss::NeighborSeconds) => {
                 passing(drained_groups(experiment) + experiment.groups_leaving_too_early())
             }
@@ -126,8 +127,9 @@ fn delays_evictions(experiment: &Experiment) -> bool {
 }
 
 fn without_warm_nodes(mut experiment: Experiment) -> Option<Experiment> {
-    let moves_a_group = delays_evictions(&experiment) || experiment.groups_leaving_too_early() > 0;
-    if !moves_a_group || experiment.warm_load_seconds == experiment.load_seconds {
+    let replaces_a_group =
+        delays_evictions(&experiment) || experiment.groups_leaving_too_early() > 0;
+    if !replaces_a_group || experiment.warm_load_seconds == experiment.load_seconds {
         return None;
     }
     experiment.warm_load_seconds = experiment.load_seconds;
@@ -169,12 +171,14 @@ fn with_rollout_after_surge_eviction(mut experiment: Experiment) -> Option<Exper
     if between.iter().map(|(delay, _)| delay).sum::<u64>() >= wait {
         return None;
     }
-    // An Ordinal move ends only once the evicted group has returned, which can take another wait.
+    // An Ordinal surge eviction ends only once the evicted group has returned, which can take
+    // another wait.
     experiment.events[rollout].0 += 2 * (wait + experiment.load_seconds);
     Some(experiment)
 }
 
-/// Returns whether the only events are a drain whose move finds all its nodes, and then a rollout.
+/// Returns whether the only events are a drain whose surge eviction has enough capacity, and then a
+/// rollout.
 fn is_undisturbed_surge_eviction(experiment: &Experiment) -> bool {
     let [(_, Drain(_, returns)), (10.., Rollout(_))] = experiment.events[..] else {
         return false;
@@ -203,7 +207,8 @@ fn with_drain_after_rollout(mut experiment: Experiment) -> Option<Experiment> {
     Some(experiment)
 }
 
-/// Returns the story without its hang or faulty GPU, and the story without the other incidents.
+/// Returns two variants of the experiment: one without its hang or faulty GPU, and one without the
+/// other incidents.
 fn apart_from_fault(experiment: &Experiment, is_other: fn(&Incident) -> bool) -> Vec<Experiment> {
     if !experiment.has(is_fault) || !experiment.has(is_other) {
         return Vec::new();

@@ -1,4 +1,4 @@
-//! The outcome of a story for the user.
+//! The outcome of an experiment for the user.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -28,8 +28,9 @@ const WAITING_STATES: [&str; 9] = [
     "PartlyAvailable",
 ];
 
-/// The time in which a group that cannot serve must give way. It takes 15 seconds for the scheduler
-/// to settle and up to 20 to terminate, and a group can need the nodes of two others.
+/// The time within which a group that cannot serve must release its capacity. It takes 15 seconds
+/// for the scheduler to settle and up to 20 to terminate, and a group can need the nodes of two
+/// others.
 pub const HANDOVER_SECONDS: u64 = 90;
 
 /// Something that a user loses in a run. Less is better.
@@ -46,15 +47,15 @@ pub enum Loss {
     Drains,
     /// 1 if the rollout of a good image has not finished, unless the status says why.
     Rollout,
-    /// The pods that stay beyond the desired groups, apart from the surge of an unfinished rollout
-    /// and the spare of a drain that the user's own budget refuses.
+    /// The pods that stay beyond the desired groups. That excludes the surge groups of an
+    /// unfinished rollout, and of an eviction that the user's own budget refuses.
     ExtraPods,
     /// 1 if the status has reported a missed progress deadline that cannot have passed yet. That
     /// stops the rollout, and fails `helm --wait`.
     FalseStall,
 }
 
-/// The number of desired groups that do not serve, for each second of a story.
+/// The number of desired groups that do not serve, for each second of an experiment.
 #[derive(Clone, Default)]
 pub struct MissingGroups(pub Vec<i64>);
 
@@ -80,7 +81,8 @@ impl fmt::Debug for MissingGroups {
 pub struct Outcome {
     /// The nodes whose drain has not ended.
     pub waiting_drains: BTreeSet<&'static str>,
-    /// Names a group that cannot serve, and has kept room from one that can.
+    /// Names a group that cannot serve, and has occupied capacity that a group that can serve
+    /// needed.
     pub wasted_capacity: Option<String>,
     /// The set had a pending group while the neighbor restarted, so either could get its nodes.
     pub is_contested: bool,
@@ -102,7 +104,7 @@ pub struct Outcome {
     /// The second from which the last image serves until the end of the run.
     pub last_image_serves_from: u64,
     /// Those of the `waiting_drains` that have no pod of a group that serves.
-    idle_drains: usize,
+    needless_waits: usize,
     /// The status names something for the user to do.
     pub is_explained: bool,
     missing_groups: i64,
@@ -118,7 +120,9 @@ impl Outcome {
             Loss::ServingSeconds => self.missing.seconds() as f64,
             Loss::NeighborSeconds => self.missing_in_neighbor.seconds() as f64,
             Loss::Groups => self.missing_groups as f64,
-            Loss::Drains if self.is_explained || self.missing_groups > 0 => self.idle_drains as f64,
+            Loss::Drains if self.is_explained || self.missing_groups > 0 => {
+                self.needless_waits as f64
+            }
             Loss::Drains => self.waiting_drains.len() as f64,
             Loss::Rollout => f64::from(self.lacks_rollout && !self.is_explained),
             Loss::ExtraPods => self.extra_pods as f64,
@@ -134,21 +138,21 @@ impl Outcome {
         let is_updated = |pod: &&Value| image(pod) == experiment.final_image();
         let waiting_drains = world.unfinished_drains().clone();
         let serving = serving_groups(pods.iter().copied());
-        let mut idle_drains = waiting_drains.clone();
+        let mut needless_waits = waiting_drains.clone();
         for pod in serving.values().flatten() {
-            idle_drains.retain(|node| node_name(pod) != Some(node));
+            needless_waits.retain(|node| node_name(pod) != Some(node));
         }
         // A leader stays until its workers are gone, so a drain of its node also waits for a lost
         // one, with or without policies. The condition `NodeLost` names the remedy.
         let mut sets = objects(world, Kind::LeaderWorkerSet);
         let has_lost_node = sets.any(|set| is_condition_true(set, "NodeLost"));
         if has_lost_node {
-            idle_drains.retain(|node| pods.iter().any(|pod| node_name(pod) == Some(node)));
+            needless_waits.retain(|node| pods.iter().any(|pod| node_name(pod) == Some(node)));
         }
         // The user's own budget also keeps an unready leader, wherever that has landed.
         if experiment.has_own_budget {
             for leader in own().filter(|pod| is_leader(pod) && image(pod) == BROKEN) {
-                idle_drains.retain(|node| node_name(leader) != Some(node));
+                needless_waits.retain(|node| node_name(leader) != Some(node));
             }
         }
         let set = world.store.get(&experiment.key());
@@ -165,7 +169,8 @@ impl Outcome {
         let index_lacks_nodes =
             is_explained && own().any(|pod| is_unschedulable(pod) && is_desired_index(pod));
         let surge = allowed_surge(experiment, is_rolling, index_lacks_nodes);
-        // An Ordinal spare is no surplus while it serves in place of an index that does not.
+        // An Ordinal surge group is no surplus while it serves in place of an index that does not
+        // serve.
         let stand_ins = if experiment.is_hash || experiment.wait().is_none() {
             0
         } else {
@@ -173,7 +178,8 @@ impl Outcome {
                 - count_serving(own().filter(|it| is_desired_index(it)), &desired)
         };
         let surge = surge.max(stand_ins * experiment.size);
-        // A pending group closes the user's own budget, so a drain waits and keeps its spare.
+        // While a group is pending, the user's own budget refuses evictions, so a drain waits and
+        // its surge group stays.
         let eviction_surge =
             if experiment.has_own_budget && is_explained && own().any(is_unschedulable) {
                 waiting_drains.len() as i64
@@ -196,7 +202,7 @@ impl Outcome {
             missing_in_model: timeline.missing_in_model,
             ends_down: timeline.ends_down,
             last_image_serves_from: timeline.last_image_serves_from,
-            idle_drains: idle_drains.len(),
+            needless_waits: needless_waits.len(),
             is_explained,
             missing_groups,
             lacks_rollout: is_good(experiment.final_image()) && is_rolling,
@@ -206,18 +212,21 @@ impl Outcome {
     }
 }
 
-/// Returns the pods that a rollout or a move may have left beyond the desired groups. An Ordinal
-/// set keeps its added groups until every desired index has started: a surge while one lacks nodes,
-/// and a spare while a faulty GPU keeps one restarting.
+/// Returns the number of pods that a rollout or a surge eviction may have left beyond the desired
+/// groups.
+///
+/// An Ordinal set keeps its surge groups until every desired index has started. Those of a rollout
+/// stay while an index lacks nodes. That of an eviction stays while a faulty GPU keeps an index
+/// restarting.
 fn allowed_surge(experiment: &Experiment, is_rolling: bool, index_lacks_nodes: bool) -> i64 {
     let has_rolled = experiment.final_image() != experiment.first_image;
-    let has_moved = experiment.wait().is_some() && experiment.has(Incident::is_drain);
+    let has_surge_eviction = experiment.wait().is_some() && experiment.has(Incident::is_drain);
     let has_fault = experiment.has(|it| matches!(it, Incident::Fault(..)));
     let mut pods = 0;
     if is_rolling || (!experiment.is_hash && has_rolled && index_lacks_nodes) {
         pods += experiment.surge_pods();
     }
-    if !experiment.is_hash && has_moved && has_fault {
+    if !experiment.is_hash && has_surge_eviction && has_fault {
         pods += experiment.size;
     }
     pods
@@ -373,7 +382,7 @@ fn wasted_capacity(
         let policy = ["/spec/capacityPolicy", "/spec/roles/0/spec/capacityPolicy"];
         let has_policy = policy.iter().any(|path| set.pointer(path).is_some());
         let is_replaced = image(pod) != current && !is_condition_true(set, "Stalled");
-        // A group whose leader is Ready may be serving, so only an undo or a yield removes it.
+        // A group whose leader is Ready may be serving, so only an undo or a reclaim removes it.
         let may_be_serving = experiment.first_image == image(pod)
             && pods_in(objects)
                 .any(|it| group_of(it) == group_of(pod) && is_leader(it) && is_serving(it));

@@ -1,4 +1,4 @@
-//! Draws stories at random.
+//! Draws experiments at random.
 
 use std::collections::BTreeSet;
 
@@ -100,7 +100,7 @@ impl Experiment {
     /// its drain would hit only the run in which the drain waits.
     fn random_events(&self, rng: &mut Rng) -> Vec<(u64, Incident)> {
         let nodes = self.nodes();
-        let mut unused = Vec::from_iter(0..nodes.iter().filter(|it| !it.is_surge_group).count());
+        let mut unused = Vec::from_iter(0..nodes.iter().filter(|it| !it.is_extra).count());
         let mut events = Vec::new();
         // Later on, the pod that hangs could be one that the other run replaces.
         if rng.random_bool(0.1) {
@@ -199,7 +199,7 @@ fn random_policies(rng: &mut Rng) -> Value {
     }
     if rng.random_bool(0.7) {
         policies["capacityPolicy"] = json!({"schedulingDeadlineSeconds": rng.choose(&[30, 100])});
-        // Removing this draw would give most seeds another story.
+        // Removing this draw would give most seeds another experiment.
         rng.next_u64();
     }
     if rng.random_bool(0.3) {

@@ -32,7 +32,7 @@ pub enum State {
     SurgeEviction,
     /// The first groups of a good rollout are loading.
     Loading,
-    /// A good rollout lacks room for its first groups.
+    /// A good rollout lacks capacity for its first groups.
     Waiting,
     /// Some new groups of a good rollout serve, and some old groups remain.
     HalfDone,
@@ -212,7 +212,8 @@ impl Cell {
         }
     }
 
-    /// Returns whether a new revision has room, or its limits let it replace the old one in place.
+    /// Returns whether there is free capacity for a new revision, or the limits let it replace the
+    /// old revision in place.
     pub fn rollout_fits(self) -> bool {
         self.capacity == Capacity::EachRole
             || (self.annotation != Annotation::WithCapacity && self.shape != Shape::LlmD)

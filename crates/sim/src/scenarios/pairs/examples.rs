@@ -1,4 +1,5 @@
-//! Stories beyond the cells: three events, other times, and inputs on which a simpler rule fails.
+//! Experiments beyond the cells: three events, other times, and inputs on which a simpler rule
+//! fails.
 
 use std::collections::BTreeSet;
 
@@ -22,13 +23,14 @@ const WAIT: u64 = 720;
 const DEADLINE: u64 = 4_200;
 const SCHEDULING_DEADLINE: u64 = 300;
 
-/// A story with the first annotation, at whose end all groups serve.
+/// An experiment at whose end all groups serve. By default, it has the annotation for clusters with
+/// free capacity.
 #[derive(Clone)]
 struct Example {
     shapes: &'static [Shape],
     annotation: Annotation,
     capacity: Capacity,
-    /// The groups that fit beyond that room.
+    /// The number of groups that fit in addition to `capacity`.
     added_groups: i64,
     load: u64,
     events: Vec<(u64, Incident)>,
@@ -75,7 +77,7 @@ fn limits(max_surge: u32, max_unavailable: u32) -> Incident {
 pub fn scenarios() -> Vec<Scenario> {
     let examples = [
         (
-            "slow_spare_stays_while_the_node_is_away",
+            "slow_surge_group_stays_while_the_node_is_away",
             Example {
                 load: WAIT * 3 / 2,
                 down: WAIT / 2 + DELAYS,
@@ -91,7 +93,7 @@ pub fn scenarios() -> Vec<Scenario> {
             ]),
         ),
         (
-            "spare_crashes_in_a_bad_rollout_while_a_node_is_away",
+            "surge_group_crashes_in_a_bad_rollout_while_a_node_is_away",
             Example {
                 down: LOAD + DELAYS,
                 ..experiment(&[
@@ -136,7 +138,7 @@ pub fn scenarios() -> Vec<Scenario> {
             },
         ),
         (
-            "fix_that_fails_one_pull_replaces_a_spare_that_cannot_start",
+            "fix_that_fails_one_pull_replaces_a_surge_group_that_cannot_start",
             experiment(&[
                 (0, gone("v1")),
                 (0, gone("v2")),
@@ -146,7 +148,7 @@ pub fn scenarios() -> Vec<Scenario> {
             ]),
         ),
         (
-            "fix_replaces_a_spare_that_cannot_start",
+            "fix_replaces_a_surge_group_that_cannot_start",
             experiment(&[(0, gone("v1")), (10, Drain(0, None)), (100, Rollout("v2"))]),
         ),
         (
@@ -184,7 +186,7 @@ pub fn scenarios() -> Vec<Scenario> {
             },
         ),
         (
-            "spare_fails_one_pull_beside_a_mistyped_tag",
+            "surge_group_fails_one_pull_beside_a_mistyped_tag",
             experiment(&[
                 (10, Rollout(MISTYPED)),
                 (100, gone("v1")),
@@ -193,7 +195,7 @@ pub fn scenarios() -> Vec<Scenario> {
             ]),
         ),
         (
-            "tag_is_corrected_while_the_spare_loads",
+            "tag_is_corrected_while_the_surge_group_loads",
             Example {
                 load: WAIT - DELAYS,
                 finishes: false,
@@ -220,7 +222,7 @@ pub fn scenarios() -> Vec<Scenario> {
             },
         ),
         (
-            "slow_load_is_not_given_up_for_a_drain",
+            "slow_load_is_not_interrupted_for_a_drain",
             Example {
                 load: WAIT * 3 / 2,
                 finishes: false,
@@ -237,7 +239,7 @@ pub fn scenarios() -> Vec<Scenario> {
             },
         ),
         (
-            "spare_and_index_do_not_split_a_full_pool",
+            "surge_group_and_index_do_not_split_a_full_pool",
             Example {
                 capacity: Capacity::None,
                 down: 600 + LOAD + DELAYS,
@@ -421,7 +423,7 @@ fn unfinished_rollout() -> Vec<(&'static str, Example)> {
             half_done(LostNode(8)),
         ),
         (
-            "spare_keeps_the_nodes_that_a_new_revision_has_yielded",
+            "surge_group_keeps_the_nodes_reclaimed_from_a_new_revision",
             Example {
                 shapes: &[Shape::OneAndOne],
                 capacity: Capacity::OneGroup,

@@ -1,4 +1,4 @@
-//! The limits that each promise sets for a cell, or `None` where it does not apply.
+//! The limits that each property sets for a cell, or `None` where it does not apply.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ use crate::scenarios::prelude::{Change, Kind, commits, is_serving, str_at};
 use crate::scenarios::published::MARGIN_SECONDS;
 use crate::world::World;
 
-/// The time for groups to give way, for their pods to exit and for new ones to start.
+/// The time for lws to reclaim groups, for their pods to exit and for new pods to start.
 pub const DELAYS: u64 = HANDOVER_SECONDS + MARGIN_SECONDS;
 /// The default grace period, and the minute after which a pod is stuck. A lost node needs no more.
 const NOTICE: u64 = 30 + 60;
@@ -32,7 +32,7 @@ pub fn check(cell: Cell, experiment: &Experiment, world: &World) -> Result<(), S
             .get(&experiment.key())
             .map(|set| &set["status"]["state"]);
         println!("{cell:?}: ends down in the state {status:?}");
-        // Where no promise applies, the status must still name what the set waits for.
+        // Even if no property limits the outage, the status must name what the set waits for.
         if cell.annotation == Annotation::WithCapacity && !outcome.is_explained {
             return Err(format!("the model stays down in the state {status:?}"));
         }
@@ -41,7 +41,7 @@ pub fn check(cell: Cell, experiment: &Experiment, world: &World) -> Result<(), S
         check_half_done(cell, experiment, world, &outcome)?;
     }
     if may_wait_for_user(cell) && until_served > correction_seconds(cell, experiment) {
-        // The other promises limit times, which now depend on when the user acts.
+        // The other properties limit times, which now depend on when the user acts.
         return remedy::check(experiment, world);
     }
     for (property, seconds, limit) in [
@@ -58,7 +58,7 @@ pub fn check(cell: Cell, experiment: &Experiment, world: &World) -> Result<(), S
             && seconds > limit
         {
             return Err(format!(
-                "broken promise: {property}, {seconds} s instead of {limit} s"
+                "violated property: {property}, {seconds} s instead of {limit} s"
             ));
         }
     }
@@ -91,7 +91,7 @@ fn check_half_done(
     let missing = &outcome.missing_in_model;
     if is_protected(cell) && missing.0.last() != Some(&0) {
         return Err(format!(
-            "broken promise: all groups serve in the end, {missing:?}"
+            "violated property: all groups serve in the end, {missing:?}"
         ));
     }
     Ok(())
@@ -125,7 +125,7 @@ fn recovery(cell: Cell, experiment: &Experiment) -> Option<u64> {
     };
     let other_delay = match cell.state {
         State::NewHangs => experiment.wait()?,
-        // Without room, the first drain causes an outage of its own.
+        // Without free capacity, the first drain causes an outage of its own.
         State::SurgeEviction if cell.capacity != Capacity::EachRole => REPAIR + LOAD,
         _ => 0,
     };

@@ -73,7 +73,7 @@ pub fn check(experiment: &Experiment, world: &World) -> Result<(), String> {
         "spec": patched["spec"],
     });
 
-    // With the same seed, the longer story repeats the run, and then applies the command.
+    // With the same seed, the longer experiment repeats the run, and then applies the command.
     let mut longer = experiment.clone();
     longer
         .events

@@ -1,4 +1,4 @@
-//! A story in which two rules of lws could delete each other's group again and again.
+//! An experiment in which two rules of lws could delete each other's group again and again.
 
 use super::cell::{Annotation, Capacity, Cell, Event, Shape, State};
 use super::properties::DELAYS;

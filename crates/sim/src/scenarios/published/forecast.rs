@@ -3,7 +3,9 @@
 //! Each cell plays one event. The forecast is made from the objects as they were before it.
 
 use jiff::SignedDuration;
-use lws_core::forecast::{self, Capacity, Cluster, Forecast, Outcome as Predicted, Subject};
+use lws_core::forecast::{
+    self, Capacity, Cluster, Forecast, PredictedOutcome as Predicted, Subject,
+};
 
 use super::{DEFAULT, MARGIN_SECONDS, OBSERVED_LOADS, recommended_overrides, set, table};
 use crate::level::Level;
@@ -20,7 +22,7 @@ const EVENTS: [Incident; 4] = [
     Incident::Crash(0, 1),
     Incident::LostNode(0),
 ];
-/// Each event, with and without room, and with no annotation or one of the two.
+/// Each event, with and without free capacity, and with no annotation or one of the two.
 const CELLS_PER_SHAPE: usize = EVENTS.len() * 2 * 3;
 
 pub fn scenarios() -> Vec<Scenario> {
@@ -41,7 +43,8 @@ pub fn scenarios() -> Vec<Scenario> {
     ]
 }
 
-/// Returns each set with the number of its slices for which a cell with room has that room.
+/// Returns each set with the number of its slices that get free capacity, in the cells that have
+/// any.
 fn shapes() -> Vec<(i64, Experiment)> {
     let mut shapes = Vec::from_iter(table().into_iter().map(|it| (it.set.slices, it.set)));
     let three_slices = Experiment {
@@ -67,7 +70,7 @@ fn case(cell: usize, load_seconds: u64) -> Case {
         } else {
             0
         },
-        is_capacity_in_first_rack: shape.placement == Placement::ExclusiveSlice,
+        has_free_pods_in_first_rack: shape.placement == Placement::ExclusiveSlice,
         min_rest: match event {
             Incident::Rollout(_) => OBSERVED_LOADS * load_seconds,
             _ => 2 * (WAIT + load_seconds),

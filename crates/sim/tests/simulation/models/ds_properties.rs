@@ -1,8 +1,8 @@
-//! Steps that keep and that break each promise. The roles are named `a`, `b` and `c`.
+//! Steps that satisfy and that violate each property. The roles are named `a`, `b` and `c`.
 
 use lws_sim::invariants::ds::properties::{
-    Property, availability_fallback_gives_up_one_group, bootstrap_surge_adds_one_group, check,
-    immediate_scale_ups_do_not_wait, old_revisions_keep_all_roles_or_none,
+    Property, availability_fallback_lowers_the_floor_by_one_group, bootstrap_surge_adds_one_group,
+    check, immediate_scale_ups_do_not_wait, old_revisions_keep_all_roles_or_none,
     old_revisions_shrink_one_at_a_time, roles_keep_their_floor, roles_retire_in_proportion,
     roles_stay_within_their_ceiling, scale_downs_are_deferred,
 };
@@ -147,9 +147,9 @@ impl RolloutStepBuilder for RolloutStep {
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Expect {
-    /// The step keeps all promises.
+    /// The step satisfies all properties.
     Kept,
-    /// The step breaks the promise under test.
+    /// The step violates the property under test.
     Broken,
 }
 
@@ -188,7 +188,7 @@ fn old_revision_without_one_of_its_roles_is_reported() {
         (Broken, "one stops", slice().old(&[ready(1).to(0), ready(1)])),
         (Kept, "outage allowed", slice().limits(0, 2).old(&[ready(1).to(0), ready(1)])),
         (Broken, "only one role allows it", desired(&[1, 4]).old(&[ready(1).to(0), ready(4).to(3)])),
-        (Kept, "no room", desired(&[1, 4]).old(&[ready(1).to(0), ready(4).to(3)]).unschedulable()),
+        (Kept, "lacks capacity", desired(&[1, 4]).old(&[ready(1).to(0), ready(4).to(3)]).unschedulable()),
     ]);
 }
 
@@ -268,7 +268,7 @@ fn step_above_the_ceiling_is_reported() {
 fn fallback_beyond_one_group_is_reported() {
     let full = |step: RolloutStep| step.unschedulable().fallback();
     let last_group = |b| desired(&[2, 2]).old(&[ready(1).to(0), b]);
-    assert_steps(availability_fallback_gives_up_one_group, [
+    assert_steps(availability_fallback_lowers_the_floor_by_one_group, [
         (Kept, "one group", full(desired(&[4]).old(&[ready(4).to(2)]))),
         (Broken, "two groups", full(desired(&[4]).old(&[ready(4).to(1)]))),
         (Broken, "a second time", full(desired(&[4]).old(&[ready(2).to(1)]))),

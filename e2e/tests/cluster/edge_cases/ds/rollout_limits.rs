@@ -46,7 +46,7 @@ async fn roll_on_full_node(
 
     let since = ctx.history_position();
     ctx.replace_ds_spec(set(IMAGE)).await?;
-    // The only group of a role stops after its replacement has lacked room for a minute.
+    // The only group of a role stops after its replacement has lacked capacity for a minute.
     wait_for_rollout(ctx, "llm", 150).await?;
 
     let state = ctx.state();

@@ -1,4 +1,4 @@
-//! Sets that a ResourceQuota has no room for.
+//! Sets that do not fit into a ResourceQuota.
 //!
 //! Fixtures and terms are defined in [`lws_e2e`].
 

@@ -1,4 +1,5 @@
-//! Partial groups yield to each other, with the real scheduler.
+//! lws reclaims the capacity of partially scheduled groups that block each other, with the real
+//! scheduler.
 //!
 //! `scheduling/capacity` has the slower cases. Fixtures and terms are defined in [`lws_e2e`].
 
@@ -23,7 +24,7 @@ async fn sets_stop_blocking_each_other() -> Result<()> {
 }
 
 #[tokio::test]
-async fn exclusive_group_moves_to_a_rack_that_fits() -> Result<()> {
+async fn exclusive_group_restarts_in_a_rack_that_fits() -> Result<()> {
     on_shared_cluster(async |ctx| group_leaves_a_small_rack(ctx, Shape::Ordinal, exclusive).await)
         .await
 }

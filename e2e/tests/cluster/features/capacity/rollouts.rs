@@ -1,4 +1,4 @@
-//! Rollouts finish in exactly the room that the set already uses, without `capacityPolicy`.
+//! Rollouts finish with exactly the capacity that the set already uses, without `capacityPolicy`.
 //!
 //! `scheduling/capacity` has the slower cases. Fixtures and terms are defined in [`lws_e2e`].
 
@@ -8,7 +8,7 @@ use lws_e2e::fixtures::capacity::{NEW, wait_for_only};
 use lws_e2e::{Kind, TestContext, on_shared_cluster};
 
 #[tokio::test]
-async fn rollout_finishes_without_spare_room() -> Result<()> {
+async fn rollout_finishes_without_free_capacity() -> Result<()> {
     all_finish(vec![
         Rollout::new(Full::PodQuota, "Ordinal", &[(2, 3, 1)], (1, 1)),
         Rollout::new(Full::PodQuota, "Hash", &[(2, 3, 1)], (1, 1)),

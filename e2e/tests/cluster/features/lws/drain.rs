@@ -22,8 +22,8 @@ fn documented_budget() -> Result<Value> {
 #[tokio::test]
 async fn draining_a_node_of_workers_disrupts_one_group_at_a_time() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let [drained, surge_group] =
-            ["drained", "spare"].map(|name| format!("{name}-{}", ctx.namespace()));
+        let [drained, free_node] =
+            ["drained", "free"].map(|name| format!("{name}-{}", ctx.namespace()));
         let pool = json!({"type": "kwok", "pool": ctx.namespace()});
         let tolerations = json!([{"key": RESERVED_TAINT, "operator": "Exists"}]);
         let set = LwsBuilder::new("llm", GROUPS, 2)
@@ -33,7 +33,7 @@ async fn draining_a_node_of_workers_disrupts_one_group_at_a_time() -> Result<()>
         ctx.create(set).await?;
         ctx.create(documented_budget()?).await?;
         ctx.wait_for_available("llm").await?;
-        ctx.add_node(&surge_group, pool).await?;
+        ctx.add_node(&free_node, pool).await?;
         ctx.wait_for_steady_state().await?;
 
         let since = ctx.history_position();
@@ -41,10 +41,10 @@ async fn draining_a_node_of_workers_disrupts_one_group_at_a_time() -> Result<()>
         let selector = "--pod-selector=leaderworkerset.sigs.k8s.io/name=llm";
         ctx.kubectl(&["drain", &drained, selector, "--timeout=90s"])
             .await?;
-        ctx.wait_for("all workers run on the spare node", |state| {
+        ctx.wait_for("all workers run on the free node", |state| {
             let moved = state
                 .pods_of("llm")
-                .filter(|pod| pod.str_at("/spec/nodeName") == surge_group);
+                .filter(|pod| pod.str_at("/spec/nodeName") == free_node);
             moved.filter(|pod| pod.is_ready()).count() == 4
         })
         .await?;

@@ -1,5 +1,5 @@
-//! The preferred node affinity against the node `a` in the rack `r1` and the node `b`, which is in
-//! none.
+//! The preferred node affinity against avoided nodes. By default, these are `a` in the rack `r1`,
+//! and `b`, which has no rack label.
 
 use std::sync::Arc;
 
@@ -57,8 +57,9 @@ fn every_member_prefers_other_nodes_and_keeps_its_own_terms() {
 }
 
 #[test]
-fn terms_against_suspects_outweigh_heavy_own_terms() {
+fn terms_against_avoided_nodes_outweigh_heavy_own_terms() {
     let avoided = avoiding(vec![vec![node("a").shared()], vec![node("b").shared()]]);
+    // `own` has the weights of the template's terms, and `added` those of the terms from admission.
     for (own, added) in [
         (&[49][..], &[100, 20][..]),
         (&[100], &[100, 100, 100, 60]),
@@ -76,7 +77,9 @@ fn terms_against_suspects_outweigh_heavy_own_terms() {
 }
 
 #[test]
-fn worst_suspects_have_at_most_three_further_terms() {
+fn worst_avoided_nodes_get_at_most_three_further_terms() {
+    // Each letter is a node, and spaces separate the tiers of nodes, worst first. An expected term is
+    // `<weight>:<nodes that it avoids>`.
     for (tiers, expected) in [
         ("ab", "100:ab"),
         ("a bc", "100:abc 20:a"),

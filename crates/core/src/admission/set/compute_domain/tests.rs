@@ -143,18 +143,22 @@ fn request_without_gpus_warns() {
 }
 
 #[test]
-fn only_the_update_that_opts_in_is_marked() {
+fn only_the_update_that_opts_in_gets_the_requested_annotation() {
     let none = json!({});
     let (plain, enabled) = (
         ds_with(&none, &none),
         ds_with(&json!({PER_SLICE: ENABLED}), &none),
     );
-    assert_eq!(mark_request(&enabled, &enabled), None);
-    assert_eq!(mark_request(&plain, &enabled), None);
+    assert_eq!(add_requested_annotation(&enabled, &enabled), None);
+    assert_eq!(add_requested_annotation(&plain, &enabled), None);
     let mut marked = enabled.clone();
-    json_patch::patch(&mut marked, &[mark_request(&enabled, &plain).unwrap()]).unwrap();
+    json_patch::patch(
+        &mut marked,
+        &[add_requested_annotation(&enabled, &plain).unwrap()],
+    )
+    .unwrap();
     assert!(is_requested(&marked));
-    assert_eq!(mark_request(&marked, &plain), None);
+    assert_eq!(add_requested_annotation(&marked, &plain), None);
 }
 
 #[test]

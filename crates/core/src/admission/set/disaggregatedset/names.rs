@@ -40,7 +40,8 @@ impl<'a> ScalerNames<'a> {
         }
     }
 
-    /// Denies scaler names that are too long or collide, like role `a-b` and sub-role `b` of `a`.
+    /// Denies scaler names that are too long or collide. For example, role `a-b` collides with
+    /// sub-role `b` of role `a`.
     pub fn check(&mut self, view: &RoleView<'_>, errors: &mut ErrorList) {
         if view.is_external() {
             self.reserve(&view.path, &view.role.name, None, errors);

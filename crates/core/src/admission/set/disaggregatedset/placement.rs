@@ -10,7 +10,7 @@ use crate::admission::set::lws::{
 use crate::model::ErrorList;
 use crate::model::numbers::unsigned;
 use crate::policies::disruption::budget_spec::min_available;
-use crate::resources::affinity::{has_own_affinity, places_subgroups};
+use crate::resources::affinity::{has_own_affinity, has_subgroup_affinity};
 
 const TOPOLOGY_PATH: &str = "spec.placementPolicy.topology";
 
@@ -40,10 +40,10 @@ pub(super) fn check(
             );
             errors.forbidden(&view.path, detail);
         }
-        if keeps_part_of_slice(view, spec.slices()) {
+        if allows_evicting_only_part_of_slice(view, spec.slices()) {
             errors.warn(format!(
-                "{} keeps part of a slice, so a drain cannot move the slice to another topology \
-                 domain; use maxUnavailable instead",
+                "{} allows evicting only part of a slice, so a drain cannot move the slice to \
+                 another topology domain; use maxUnavailable instead",
                 view.field_path("spec.disruptionPolicy.minAvailable")
             ));
         }
@@ -63,8 +63,9 @@ pub(super) fn check(
     }
 }
 
-/// Returns whether the `minAvailable` of a role lets some groups of a slice go, but not all.
-fn keeps_part_of_slice(view: &RoleView<'_>, slices: i32) -> bool {
+/// Returns whether the role's `disruptionPolicy.minAvailable` allows the eviction of some groups of
+/// a slice, but not of all.
+fn allows_evicting_only_part_of_slice(view: &RoleView<'_>, slices: i32) -> bool {
     let policy = view.spec.disruption_policy.as_ref();
     let Some(policy) = policy.filter(|policy| policy.min_available.is_some()) else {
         return false;
@@ -75,18 +76,20 @@ fn keeps_part_of_slice(view: &RoleView<'_>, slices: i32) -> bool {
         .is_some_and(|min| (1..per_slice).contains(&total.saturating_sub(min)))
 }
 
-/// Returns whether nothing keeps the subgroups of a role in the domain of their slice. See
-/// [`leader_topology`](crate::resources::affinity::leader_topology).
+/// Returns whether the subgroups of a role could be scheduled outside the topology domain of their
+/// slice. That happens with `spec.scheduling`, if subgroups are placed exclusively and groups are
+/// not. [`leader_topology`](crate::resources::affinity::leader_topology) explains why.
 fn can_leave_slice(role: &Role) -> bool {
     let Some(spec) = role.spec.as_ref().filter(|spec| spec.scheduling.is_some()) else {
         return false;
     };
     let annotations = role.unpack_metadata().annotations;
     let spec = spec.clone().with_effective_placement(annotations.as_ref());
-    places_subgroups(&spec) && spec.group_topology().is_none()
+    has_subgroup_affinity(&spec) && spec.group_topology().is_none()
 }
 
-/// Denies subgroups that [can leave their slice](can_leave_slice), unless they already could.
+/// Denies a role whose subgroups could be scheduled outside the topology domain of their slice.
+/// Only warns if the stored role already has this problem.
 fn report_subgroups(
     view: &RoleView<'_>,
     old: Option<&DisaggregatedSetSpec>,
@@ -114,8 +117,8 @@ pub(super) fn check_key(spec: &DisaggregatedSetSpec, errors: &mut ErrorList) {
     }
 }
 
-/// Returns the setting that gives each group or subgroup of a role its own domain of `topology`.
-/// Those groups could not share that domain with the rest of their slice.
+/// Returns the field or annotation that gives each group or subgroup of a role its own domain of
+/// `topology`. Those groups could not share a domain with the rest of their slice.
 fn exclusive_placement_source(view: &RoleView<'_>, topology: &str) -> Option<String> {
     if view.spec.subgroup_topology() == Some(topology) {
         return Some(view.field_path(SUBGROUP_PLACEMENT_PATH));

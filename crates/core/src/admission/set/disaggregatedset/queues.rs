@@ -24,10 +24,12 @@ pub(super) fn check(
     }
 }
 
-/// Warns if Kueue does not manage the DisaggregatedSet, so that its pods would run without quota.
+/// Warns if the DisaggregatedSet has a Kueue label although Kueue does not manage it, so that its
+/// pods would run without quota.
 ///
-/// The labels are not copied to the children. Kueue would add itself to their templates, which
-/// restarts running pods, and a Kueue that supports DisaggregatedSets expects them only here.
+/// lws does not copy the labels to the child LeaderWorkerSets. Kueue would then change their pod
+/// templates, which restarts running pods. Also, Kueue's DisaggregatedSet integration expects the
+/// labels only on the DisaggregatedSet.
 fn warn_of_ignored_kueue_labels(ds: &Value, errors: &mut ErrorList) {
     let metadata: SubmittedMetadata = decode_stored(ds, "metadata").unwrap_or_default();
     for key in KUEUE_LABELS {
@@ -73,7 +75,7 @@ fn check_volcano(ds: &Value, errors: &mut ErrorList) {
     }
 }
 
-/// Returns the roles, as far as they can be decoded.
+/// Returns the roles of `ds`, skipping values that cannot be decoded.
 fn roles(ds: &Value) -> impl Iterator<Item = Role> {
     let spec: Option<DisaggregatedSetSpec> = decode_stored(ds, "spec");
     spec.into_iter().flat_map(|spec| spec.roles).take(MAX_ROLES)

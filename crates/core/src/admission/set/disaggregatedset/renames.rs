@@ -1,4 +1,5 @@
-//! Checks that an update loses neither capacity nor the replica count that an autoscaler has set.
+//! Checks updates that rename, split or merge roles. Such an update can lose serving groups, or the
+//! replica count that an autoscaler has set.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -37,7 +38,8 @@ pub(super) fn check(
         if has_scaler(spec, name) {
             check_unambiguous(&view.path, &previous, had_scaler, errors);
         }
-        // Names are swapped or shifted, so that a role gets a name that was in use.
+        // Warn if role names are swapped or shifted. An autoscaled replica count stays with the
+        // name, not with the containers.
         for (other, content) in &before {
             if had_scaler(other)
                 && after.get(name) == Some(content)
@@ -53,26 +55,27 @@ pub(super) fn check(
     }
 }
 
-/// A rollout pairs removed names with added ones, and keeps no capacity for those left over.
+/// Warns if a rollout removes and adds different numbers of roles or sub-roles. The rollout pairs
+/// each removed name with an added one, and does not protect the availability of the unpaired rest.
 fn warn_of_split_or_merge(
     spec: &DisaggregatedSetSpec,
     old: &DisaggregatedSetSpec,
     errors: &mut ErrorList,
 ) {
-    let (before, after) = (unit_names(old), unit_names(spec));
+    let (before, after) = (role_and_sub_role_names(old), role_and_sub_role_names(spec));
     let removed = before.difference(&after).count();
     let added = after.difference(&before).count();
     if removed > 0 && added > 0 && removed != added && templates(spec) != templates(old) {
         errors.warn(format!(
             "spec.roles: removing {removed} and adding {added} roles or sub-roles in one rollout \
-             can cost capacity, even with maxUnavailable 0; \
+             can reduce availability, even with maxUnavailable 0; \
              check for an outage with kubectl lws preview"
         ));
     }
 }
 
-/// Returns the names of the sub-roles, and of the roles that have none.
-fn unit_names(spec: &DisaggregatedSetSpec) -> BTreeSet<(&str, &str)> {
+/// Returns `(role, sub-role)` for each sub-role, and `(role, "")` for each role without sub-roles.
+fn role_and_sub_role_names(spec: &DisaggregatedSetSpec) -> BTreeSet<(&str, &str)> {
     let mut names = BTreeSet::new();
     for role in &spec.roles {
         if !role.has_sub_roles() {
@@ -104,7 +107,8 @@ fn check_sub_roles(view: &RoleView<'_>, old: &Role, errors: &mut ErrorList) {
     }
 }
 
-/// Denies a new scaler that could take its count from any of several removed ones.
+/// Denies a renamed, autoscaled role or sub-role if it could inherit the replica count of several
+/// removed ones.
 fn check_unambiguous(
     path: &str,
     previous: &[&str],

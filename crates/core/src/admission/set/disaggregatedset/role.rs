@@ -57,8 +57,7 @@ impl<'a> RoleView<'a> {
             .unwrap_or(self.spec.replicas())
     }
 
-    /// Returns whether the metadata and the spec, except for `replicas`, are equivalent to those of
-    /// `old`.
+    /// Returns whether the role differs from `old` at most in `spec.replicas`.
     pub fn is_only_scaled(&self, old: &Self) -> bool {
         let [new, old] = [self, old].map(|view| {
             let metadata = view.role.unpack_metadata();

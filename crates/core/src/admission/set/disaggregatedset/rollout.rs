@@ -18,8 +18,8 @@ pub(super) fn check(view: &RoleView<'_>, is_changed: bool, errors: &mut ErrorLis
     } else {
         Some(view.replicas())
     };
-    // The upstream Go controller accepts invalid limits if a role has no replicas. Such a stored
-    // role is therefore validated only once it changes.
+    // Validate a role without replicas only when it changes. The upstream Go controller accepts
+    // invalid limits in such a role, so they may already be stored.
     if is_changed || replicas.is_some_and(|replicas| replicas != 0) {
         let path = view.field_path(CONFIGURATION_PATH);
         check_limits(&path, &unavailable, &surge, replicas, errors);
@@ -84,7 +84,8 @@ pub(super) fn check_concurrent_slices(spec: &DisaggregatedSetSpec, errors: &mut 
     }
 }
 
-/// Validates a pair of limits. `replicas` is `None` if a DisaggregatedSetRoleScaler sets it.
+/// Validates `maxUnavailable` and `maxSurge` together. `replicas` is `None` if a
+/// DisaggregatedSetRoleScaler sets it.
 fn check_limits(
     path: &str,
     unavailable: &IntOrString,

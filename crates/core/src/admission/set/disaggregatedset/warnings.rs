@@ -62,7 +62,8 @@ pub(super) fn check_role(ds: &str, view: &RoleView<'_>, errors: &mut ErrorList) 
     }
 }
 
-/// Warns of a policy that is added to a role whose groups are not ready in the stored `ds`.
+/// Warns if an update adds a startup deadline or a `disruptionPolicy` to a role that has unready
+/// groups, according to the status of the stored `ds`.
 pub(super) fn check_unready_groups(
     view: &RoleView<'_>,
     old: &RoleView<'_>,

@@ -27,7 +27,8 @@ pub(super) fn check(new: &LwsView<'_>, old: Option<&LwsView<'_>>, errors: &mut E
         let templates = normalized(claims(lws).map(|(_, claim)| claim.to_value()));
         (labels, templates)
     });
-    // A stored template from which no claim can be created may be corrected.
+    // Claim templates are immutable, unless the stored ones lack required fields and must be
+    // corrected.
     if current != previous && missing_fields(old).is_empty() {
         errors.forbidden(
             TEMPLATES_PATH,
@@ -72,7 +73,8 @@ fn missing_fields(lws: &LwsView<'_>) -> Vec<String> {
     missing
 }
 
-/// Warns instead of denying, because exported manifests often contain these fields.
+/// Warns if a claim template has a `status` or another namespace. These are not denied, because
+/// exported manifests often contain them.
 fn warn_of_unused_fields(lws: &LwsView<'_>, errors: &mut ErrorList) {
     for (path, claim) in claims(lws) {
         let claim = claim.to_value();

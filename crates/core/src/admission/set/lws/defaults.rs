@@ -59,7 +59,8 @@ fn default_restarts(template: &mut Value) {
     {
         *policy = json!(RestartPolicy::None);
     }
-    // An empty `restartBackoff` enables the backoff, so an absent one stays absent.
+    // Default the fields of `restartBackoff` only if it is present, because adding it would enable
+    // the backoff.
     if let Some(backoff) = template.get_mut("restartBackoff") {
         let empty = RestartBackoff::default();
         let defaults = RestartBackoff {
@@ -86,8 +87,8 @@ fn default_strategy(strategy: &mut Value, empty: &LeaderWorkerSetSpec) {
     }
 }
 
-/// Copies each field of `defaults` that is absent or null in `target`, or is an enum whose value
-/// is `unset`.
+/// Copies each field of `defaults` into `target` if it is absent or null there. Also replaces an
+/// enum whose value equals `unset`.
 fn fill(target: &mut Value, defaults: &(impl Serialize + Default), unset: Option<&str>) {
     let Some(target) = target.as_object_mut() else {
         return;

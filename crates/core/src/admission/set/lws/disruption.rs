@@ -10,8 +10,8 @@ use crate::policies::disruption::budget_spec::min_available;
 
 const PATH: &str = "spec.disruptionPolicy";
 
-/// Validates the policy. `groups` is the number of groups that it counts, which is unknown for a
-/// DisaggregatedSet role that is autoscaled or has sub-roles.
+/// Validates `spec.disruptionPolicy`. `groups` is the number of groups that the policy covers, or
+/// `None` for a DisaggregatedSet role that is autoscaled or has sub-roles.
 pub(super) fn check(lws: &LwsView<'_>, groups: Option<i32>, errors: &mut ErrorList) {
     let Some(policy) = &lws.spec.disruption_policy else {
         return;
@@ -42,7 +42,7 @@ pub(super) fn check(lws: &LwsView<'_>, groups: Option<i32>, errors: &mut ErrorLi
     }
     if starts_surge_groups && required == Some(replicas) {
         errors.warn(format!(
-            "{PATH}.{field} allows an eviction only while a spare group is ready, so a drain waits \
+            "{PATH}.{field} allows an eviction only while a surge group is ready, so a drain waits \
              for one without a time limit, and node autoscalers never request the eviction"
         ));
     } else {
@@ -52,7 +52,8 @@ pub(super) fn check(lws: &LwsView<'_>, groups: Option<i32>, errors: &mut ErrorLi
     }
 }
 
-/// Adds the warnings for `waitForReplacementSeconds`, and returns whether it can start a spare.
+/// Adds the warnings for `waitForReplacementSeconds`. Returns whether an eviction can start a surge
+/// group.
 fn check_wait(lws: &LwsView<'_>, errors: &mut ErrorList) -> bool {
     let path = format!("{PATH}.waitForReplacementSeconds");
     if !lws.template().recreates_groups() {
@@ -61,14 +62,14 @@ fn check_wait(lws: &LwsView<'_>, errors: &mut ErrorList) -> bool {
     }
     if lws.uses_kueue() {
         errors.warn(format!(
-            "{path} only delays evictions, because Kueue does not admit the spare group"
+            "{path} only delays evictions, because Kueue does not admit the surge group"
         ));
         return false;
     }
     if !lws.pod_templates().into_iter().any(tells_when_it_is_ready) {
         errors.warn(format!(
-            "{path} waits only until the pods of the spare have started, because none has a \
-             readinessProbe; add one that passes once the model is loaded"
+            "{path} waits only until the pods of the surge group have started, because none has \
+             a readinessProbe; add one that passes once the model is loaded"
         ));
     }
     true

@@ -18,10 +18,12 @@ pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
         return;
     };
     let recreates_groups = lws.template().recreates_groups();
-    // An `Ignore` rule always has an effect, because it also applies to the group's readiness.
+    // Do not warn of `Ignore` rules. They have an effect even with `restartPolicy: None`, because
+    // they also apply to the group's readiness.
     let ignores = |rule: &FailureRule| rule.action == Some(FailureAction::Ignore);
-    // These rules read what the user has set, so that no default causes a warning. They deny
-    // nothing, because the overrides of a DisaggregatedSet give the same policy to every role.
+    // Warn of fields that the user set and that have no effect with `restartPolicy: None`. Do not
+    // deny them, because the `overrides` annotation of a DisaggregatedSet gives the same policy to
+    // every role.
     for (field, is_set) in [
         (
             "crashGracePeriodSeconds",
@@ -45,7 +47,8 @@ pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
     }
     let disruption = lws.spec.disruption_policy.as_ref();
     let gets_surge_group = disruption.is_some_and(|it| it.wait_for_replacement_seconds.is_some());
-    // By default, a group that cannot be replaced keeps its pods. Only an explicit value stops it.
+    // Warn if an explicit `afterSeconds` would stop an Ordinal group that cannot be replaced. With
+    // the default, such a group keeps running.
     if let Some(node_lost) = &policy.node_lost
         && node_lost.after_seconds > Some(0)
         && node_lost.force_delete_after_seconds.is_none()
@@ -82,7 +85,8 @@ pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
     }
 }
 
-/// Warns of each probe that would still wait for its container when the group is recreated.
+/// Warns of each probe that allows a container more time to start than `startupDeadlineSeconds`
+/// does.
 fn check_probes(field: &str, pod: &PodTemplate, deadline: i32, errors: &mut ErrorList) {
     for (list, containers) in [
         ("initContainers", pod.init_containers()),
@@ -112,10 +116,11 @@ fn check_probes(field: &str, pod: &PodTemplate, deadline: i32, errors: &mut Erro
     }
 }
 
-/// Returns how long the kubelet lets a container with a startup probe take to start.
+/// Returns the seconds that the container's startup probe allows for starting, or `None` without
+/// such a probe.
 pub(crate) fn startup_probe_seconds(container: &Value) -> Option<i64> {
     let probe = container.get("startupProbe")?.as_object()?;
-    // Kubernetes applies its default to a field that is 0, too.
+    // Treat 0 as unset, as Kubernetes does.
     let setting = |name: &str, default: i64| match probe.get(name).and_then(Value::as_i64) {
         None | Some(0) => default,
         Some(value) => value,

@@ -13,9 +13,11 @@ pub(super) fn check_identity(lws: &LwsView<'_>, errors: &mut ErrorList) {
     }
 }
 
-/// A role of a DisaggregatedSet is not affected, because its new groups are in a set of their own.
+/// Warns if a LeaderWorkerSet under Kueue rolls out with surge groups only (`maxUnavailable: 0`).
+/// Roles of a DisaggregatedSet are not affected, because their new groups are in a separate
+/// LeaderWorkerSet.
 pub(super) fn check_surge(lws: &LwsView<'_>, errors: &mut ErrorList) {
-    // A set can be created with 0 replicas, and scaled later.
+    // Assume at least one group, because a set with 0 replicas can be scaled up later.
     let groups = u32::try_from(lws.spec.replicas()).unwrap_or(0).max(1);
     let unavailable = IntOrPercent::resolve(&lws.spec.max_unavailable(), groups, Round::Down);
     let surge = IntOrPercent::resolve(&lws.spec.max_surge(), groups, Round::Up);

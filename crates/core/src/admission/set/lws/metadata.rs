@@ -127,8 +127,8 @@ fn check_owners(metadata: &SubmittedMetadata, errors: &mut ErrorList) {
     }
 }
 
-/// Denies a name with which not even group 0 can be created.
-/// Names within [`SHORT_HASH_MARGIN`] of the limit can work and only get a warning.
+/// Denies a name that is too long even for the pods of group 0. A name that exceeds the limit by at
+/// most [`SHORT_HASH_MARGIN`] characters can work, so it only gets a warning.
 pub(super) fn check_name_length(lws: &LwsView<'_>, errors: &mut ErrorList) {
     let (name, max) = (&lws.metadata.name, max_name_length(lws, 0));
     if !lws.is_hash() && name.len() > max + SHORT_HASH_MARGIN && is_dns1035_label(name) {

@@ -51,8 +51,8 @@ pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
     }
 }
 
-/// Checks the field and the annotation `key` for groups or subgroups, and returns the effective
-/// topology key.
+/// Validates the topology key of groups or subgroups, in the field at `path` and in the annotation
+/// `key`. Returns the key that applies.
 fn check_level<'a>(
     lws: &LwsView<'a>,
     path: &str,

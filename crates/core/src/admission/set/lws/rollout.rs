@@ -38,8 +38,9 @@ pub(super) fn check(
         errors,
     );
     warn_of_short_progress_deadline("spec", new, new.progress_deadline_seconds, errors);
-    // Scaling through the scale subresource bypasses this webhook, and can make a percentage round
-    // down to 0 groups. That must not block later updates of other fields.
+    // Deny limits that are both 0 only if the update changes them or `replicas`. The scale
+    // subresource bypasses this webhook and can make a percentage round down to 0, which must not
+    // block updates of other fields.
     let inputs = |spec: &LeaderWorkerSetSpec| {
         let limits = [spec.max_unavailable(), spec.max_surge()];
         (
@@ -54,7 +55,8 @@ pub(super) fn check(
     }
 }
 
-/// Warns if a rollout of the `spec` at `path` can time out while a group may still be starting.
+/// Warns if `progressDeadlineSeconds` is below `startupDeadlineSeconds`, so that a rollout can time
+/// out while a group is still allowed to start.
 pub(in crate::admission) fn warn_of_short_progress_deadline(
     path: &str,
     spec: &LeaderWorkerSetSpec,

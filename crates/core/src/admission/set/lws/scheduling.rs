@@ -33,7 +33,8 @@ pub(super) fn check(
         errors.forbidden(PATH, "cannot be removed from an existing LeaderWorkerSet");
     }
     check_spec(new, old, had_scheduling, capabilities, errors);
-    // The annotations of a role are validated with its DisaggregatedSet, which may add to them.
+    // Skip the Volcano annotations of a child of a DisaggregatedSet. They are validated together
+    // with the annotations of that DisaggregatedSet.
     let mut owners = new.metadata.controllers();
     let is_role = owners.any(|owner| owner.kind == Kind::DisaggregatedSet.name());
     if capabilities.scheduler_provider == Some(SchedulerProvider::Volcano) && !is_role {
@@ -119,7 +120,7 @@ fn check_provider(capabilities: &Capabilities, errors: &mut ErrorList) {
     }
 }
 
-/// Requires each gang to cover all of its pods, because a partial group cannot serve.
+/// Requires each gang to include all of its pods, because a partially scheduled group cannot serve.
 fn check_counts(size: i32, level: Level, configs: &[PodGroupConfig], errors: &mut ErrorList) {
     if level == Level::Role && size < 2 {
         let detail = "must be at least 2 when the leader and workers are scheduled separately";
@@ -144,7 +145,8 @@ fn check_counts(size: i32, level: Level, configs: &[PodGroupConfig], errors: &mu
     }
 }
 
-/// Denies settings that create the workers only after their leader is scheduled.
+/// Denies combining gang scheduling with settings that create the workers only after their leader
+/// is scheduled.
 fn check_conflicts(
     lws: &LwsView<'_>,
     level: Level,

@@ -1,5 +1,5 @@
-//! Denies pod templates that Kubernetes would accept in a StatefulSet or Deployment, but from which
-//! no working group can be created.
+//! Denies pod templates that Kubernetes would accept in a StatefulSet or Deployment, but whose
+//! groups could never run.
 
 use std::num::NonZeroU32;
 
@@ -31,15 +31,16 @@ pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
 }
 
 fn check_leader(lws: &LwsView<'_>, path: &str, template: &PodTemplate, errors: &mut ErrorList) {
-    // With `groupIdentity: Hash`, all leaders would share one DNS name and one worker StatefulSet
-    // name.
+    // Deny a fixed `hostname` with `groupIdentity: Hash`. All leaders would share one DNS name and
+    // one worker StatefulSet name.
     let hostname = template.spec_field("hostname");
     let hostname = hostname.as_ref().and_then(Value::as_str);
     if lws.is_hash() && hostname.is_some_and(|name| !name.is_empty()) {
         let detail = format!("Hash is not supported together with {path}.spec.hostname");
         errors.invalid(IDENTITY_PATH, lws.spec.group_identity, detail);
     }
-    // A leader with this annotation is treated as a worker and gets no workers.
+    // Deny the `leader-name` annotation, because a leader that has it is treated as a worker and
+    // gets no workers.
     if template
         .annotations()
         .get(LEADER_NAME)

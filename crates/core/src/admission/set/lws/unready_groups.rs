@@ -1,7 +1,7 @@
-//! Warns of a policy that is added while groups are not ready.
+//! Warns if a startup deadline or a `disruptionPolicy` is added while groups are not ready.
 //!
-//! A leader can answer requests although a worker never passes its readiness probe. The policies
-//! treat that group as broken.
+//! A leader can answer requests although a worker never passes its readiness probe. The new policy
+//! would recreate that group, or keep traffic from its next leader.
 
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use serde_json::Value;

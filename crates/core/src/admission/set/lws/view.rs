@@ -18,7 +18,7 @@ pub(crate) const KUEUE_PARENT: &str = "kueue.x-k8s.io/pod-suspending-parent";
 pub(in crate::admission) struct LwsView<'a> {
     pub metadata: &'a SubmittedMetadata,
     pub spec: LeaderWorkerSetSpec,
-    /// The spec as it was sent. Decoding drops unknown enum values, so only this shows them.
+    /// The spec as it was sent, including the unknown enum values that decoding drops.
     pub raw_spec: &'a Value,
 }
 

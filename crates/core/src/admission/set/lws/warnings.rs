@@ -1,5 +1,5 @@
-//! Warns of settings that have no effect, or not the one that they suggest. Upstream accepts them
-//! all, so they are not denied.
+//! Warns of settings that have no effect or a surprising one. They are not denied, because upstream
+//! accepts them.
 
 use lws_api::leaderworkerset::{LeaderWorkerSetSpec, SubGroupPolicyType};
 use lws_api::names::annotation::{EXCLUSIVE_TOPOLOGY, RECREATE_AFTER_START};
@@ -9,7 +9,7 @@ use lws_api::template::PodTemplate;
 use super::view::LwsView;
 use crate::admission::pod::requests_tpus;
 use crate::model::ErrorList;
-use crate::resources::affinity::{has_own_affinity, places_subgroups};
+use crate::resources::affinity::{has_own_affinity, has_subgroup_affinity};
 
 pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
     let annotations = Some(&lws.metadata.annotations);
@@ -38,15 +38,17 @@ fn check_dns(lws: &LwsView<'_>, errors: &mut ErrorList) {
     }
 }
 
-/// `spec` has the effective placement.
+/// Warns of settings that conflict with exclusive placement. `spec` must already include the
+/// placement that annotations request.
 fn check_placement(spec: &LeaderWorkerSetSpec, errors: &mut ErrorList) {
     let leader = spec.leader_worker_template.leader_template();
     let worker = &spec.leader_worker_template.worker_template;
     let group = spec.group_topology();
-    // A leader that its workers follow gets no affinity term for its subgroup.
+    // Ignore the leader's own affinity if groups are placed exclusively. The leader then gets no
+    // affinity term for its subgroup, so nothing conflicts.
     let has_other_terms = has_own_affinity(&worker.to_value())
         || (group.is_none() && has_own_affinity(&leader.to_value()));
-    if places_subgroups(spec) && has_other_terms {
+    if has_subgroup_affinity(spec) && has_other_terms {
         errors.warn(
             "with exclusive placement of subgroups, only pods of the same subgroup can satisfy the \
              required podAffinity of a pod template; use nodeAffinity instead"
@@ -107,7 +109,8 @@ fn check_subgroups(lws: &LwsView<'_>, errors: &mut ErrorList) {
     if !worker || size < 2 || policy.policy_type() == SubGroupPolicyType::LeaderExcluded {
         return;
     }
-    // The hosts of a TPU slice are wired together, so their number must match the hardware.
+    // Warn if the leader changes the number of TPU hosts in the first subgroup. The hosts of a TPU
+    // slice are wired together, so their number must match the hardware.
     let hosts = match (leader, lws.spec.size() % size == 0) {
         (true, false) => size.saturating_add(1),
         (false, true) => size - 1,

@@ -1,12 +1,13 @@
-//! Applies the overrides that count only when a set or role is created.
+//! Applies the overrides of `groupIdentity` and `podTerminationPolicy`, which take effect only when
+//! a set or role is created.
 //!
-//! Afterwards the stored value stays, because a LeaderWorkerSet cannot change it and a role would
-//! replace its groups. That must outlast the override: a platform sends its own value or the
-//! default in every update, and each one would be denied. When an override is changed or removed,
-//! an annotation of the set therefore records the value that stays.
+//! Updates keep the stored value, because it is immutable in a LeaderWorkerSet, and a change would
+//! replace the groups of a role. The value must stay even after the override is changed or removed.
+//! Otherwise, a platform that sends the default in every update would always be denied. An
+//! annotation of the set, the *record*, therefore stores the value to keep.
 //!
-//! An existing role can change its value in its own spec. If an override has the same value, the
-//! annotation names that role, so that its spec can change the value back.
+//! An existing role can change the value in its own spec. If an override has the same value, the
+//! record lists that role as exempt, so that its spec can change the value back.
 
 use std::collections::BTreeSet;
 
@@ -18,15 +19,17 @@ use crate::admission::object::stored_role;
 use crate::model::json::raw;
 use crate::model::state::Annotated as _;
 
-/// Precedes the name of a role in a [record](Field::record), if the role's spec chose its value.
+/// The prefix of a role name in the [record annotation](Field::record). The entry means that the
+/// role's own spec chose the value, so the role may change it again.
 const BY_SPEC: &str = "spec:";
 
-/// A field with two values, in the spec of a LeaderWorkerSet or role.
+/// A spec field with two possible values, which an override sets only at creation.
 struct Field {
     name: &'static str,
     default: &'static str,
     other: &'static str,
-    /// The annotation that records the value. If roles differ, it lists both.
+    /// The annotation that records the value to keep after the override is gone. It lists both
+    /// values if the roles differ.
     record: &'static str,
 }
 
@@ -45,7 +48,8 @@ const FIELDS: [Field; 2] = [
     },
 ];
 
-/// Removes these fields from the `overrides`, and returns them as an object.
+/// Removes `groupIdentity` and `podTerminationPolicy` from the `overrides`, and returns them as an
+/// object.
 pub(super) fn take_fields(overrides: &mut Map<String, Value>) -> Value {
     FIELDS
         .iter()
@@ -53,9 +57,11 @@ pub(super) fn take_fields(overrides: &mut Map<String, Value>) -> Value {
         .collect()
 }
 
-/// Sets the fields of a LeaderWorkerSet, or of each role. `chosen` has their overrides, and
-/// `previous` those of the `stored` set, which is null on create. Returns a warning for each field
-/// that stays although the request asks for another value.
+/// Sets `groupIdentity` and `podTerminationPolicy` in a LeaderWorkerSet, or in each role. Returns a
+/// warning for each field that keeps its stored value although the request asks for another.
+///
+/// `chosen` has the new overrides. `previous` has those of the `stored` set, which is null on
+/// create.
 pub(super) fn apply(
     set: &mut Value,
     stored: &Value,
@@ -81,26 +87,26 @@ impl Field {
         let pinned = self.pinned_values(set, [chosen, previous]);
         let mut to_record = BTreeSet::new();
         let stored_record = stored.get_annotation(record).unwrap_or_default();
-        let mut marks: Vec<String> = Vec::new();
+        let mut exemptions: Vec<String> = Vec::new();
         let mut unchanged = None;
         let mut apply_to = |owner: &mut Value, stored: &Value| {
             let (sent, current) = (self.value_of(owner), self.value_of(stored));
             let wanted = chosen.unwrap_or(sent);
             let role = raw(owner, "/name").as_str();
-            let mark = role.map(|role| format!("{BY_SPEC}{role}"));
-            let is_marked = stored_record
+            let exemption = role.map(|role| format!("{BY_SPEC}{role}"));
+            let is_exempt = stored_record
                 .split(',')
-                .any(|it| Some(it) == mark.as_deref());
+                .any(|it| Some(it) == exemption.as_deref());
             let value = if stored.is_null() {
                 wanted
-            } else if pinned.contains(current) && !is_marked {
+            } else if pinned.contains(current) && !is_exempt {
                 if chosen != Some(current) {
                     to_record.insert(current);
                 }
                 current
             } else {
-                if (is_marked || sent != current) && pinned.contains(sent) {
-                    marks.extend(mark);
+                if (is_exempt || sent != current) && pinned.contains(sent) {
+                    exemptions.extend(exemption);
                 }
                 sent
             };
@@ -117,7 +123,7 @@ impl Field {
         for role in roles(set) {
             apply_to(role, stored_role(stored, role));
         }
-        self.write_record(set, &to_record, &marks);
+        self.write_record(set, &to_record, &exemptions);
         let value = unchanged?;
         Some(match chosen {
             Some(_) => format!(
@@ -131,8 +137,9 @@ impl Field {
         })
     }
 
-    /// Replaces the `marks` of roles in the record, and its `values` unless there are none.
-    fn write_record(&self, set: &mut Value, values: &BTreeSet<&str>, marks: &[String]) {
+    /// Writes the record annotation, with the `values` to keep and the `exemptions` of roles. If
+    /// `values` is empty, the values already in the annotation stay.
+    fn write_record(&self, set: &mut Value, values: &BTreeSet<&str>, exemptions: &[String]) {
         let record = self.record;
         let sent = set.get_annotation(record).unwrap_or_default();
         let mut entries: Vec<&str> = values.iter().copied().collect();
@@ -142,7 +149,7 @@ impl Field {
                     .filter(|it| !it.is_empty() && !it.starts_with(BY_SPEC)),
             );
         }
-        entries.extend(marks.iter().map(String::as_str));
+        entries.extend(exemptions.iter().map(String::as_str));
         let text = entries.join(",");
         if text != sent {
             let text = if text.is_empty() { None } else { Some(text) };
@@ -150,8 +157,8 @@ impl Field {
         }
     }
 
-    /// Returns the stored values that an update cannot change, because an override may have chosen
-    /// them.
+    /// Returns the values that an override may have chosen, now or earlier. An update cannot change
+    /// a field that has one of these values stored.
     fn pinned_values(
         &self,
         set: &Value,
@@ -163,7 +170,7 @@ impl Field {
         pinned
     }
 
-    /// Returns the value of a LeaderWorkerSet or role.
+    /// Returns the value of this field in a LeaderWorkerSet or role, or its default.
     fn value_of(&self, owner: &Value) -> &'static str {
         self.read(raw(owner, "/spec")).unwrap_or(self.default)
     }

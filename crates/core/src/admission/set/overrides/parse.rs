@@ -1,4 +1,4 @@
-//! Parses the text of the annotation. It is untrusted input, because any user who can annotate a
+//! Parses the `overrides` annotation. It is untrusted input, because any user who can annotate a
 //! platform's service can set it.
 
 use std::sync::LazyLock;
@@ -11,7 +11,7 @@ use crate::admission::set::schema::Violations;
 use crate::model::json::raw;
 use crate::model::{ErrorList, FieldError, FieldErrorType, Kind};
 
-/// The limit on the text. The recommended annotation needs about 250 bytes.
+/// The maximum size of the annotation. The recommended value needs about 250 bytes.
 const MAX_BYTES: usize = 16 << 10;
 /// The fields that can be overridden in addition to the [`EXTENSIONS`]. A field must not be listed
 /// if it changes a running pod, or lets its writer run more pods than a rollout does.
@@ -30,15 +30,16 @@ static SCHEMAS: LazyLock<Schemas> = LazyLock::new(Schemas::from_crds);
 
 /// The parts of the CRD schemas that describe the fields that can be overridden.
 struct Schemas {
-    /// Those of the spec of a LeaderWorkerSet or role.
+    /// The schema for the spec of a LeaderWorkerSet or role.
     lws: Value,
-    /// Those of the spec of a DisaggregatedSet itself.
+    /// The schema for the top-level spec of a DisaggregatedSet.
     ds: Value,
 }
 
 impl Schemas {
     fn from_crds() -> Self {
-        // The schemas are compiled in, and a test checks that they parse.
+        // This cannot fail in practice: the schemas are compiled in, and a test checks that they
+        // parse.
         let crds = lws_api::crd::all().unwrap_or_default();
         let schema_of = |kind: Kind| {
             let crd = crds
@@ -68,7 +69,7 @@ fn fields() -> impl Iterator<Item = &'static str> {
     EXTENSIONS.iter().copied().chain(OTHER_FIELDS)
 }
 
-/// Reduces the schema of a `spec` to the [`fields`].
+/// Reduces the schema of a `spec` to the [`fields`] that can be overridden.
 fn select_fields(spec: &Value) -> Value {
     let mut selected = json!({});
     for field in fields() {
@@ -89,14 +90,15 @@ fn schema_at<'a>(schema: &'a Value, field: &str) -> Option<&'a Value> {
         .try_fold(schema, |parent, name| parent.get("properties")?.get(name))
 }
 
-/// The valid content of the annotation.
+/// The parsed and validated content of the `overrides` annotation.
 #[derive(Debug, PartialEq)]
 pub(super) struct Overrides {
     /// The merge patch for the spec of the set. It has no nulls.
     pub of_set: Value,
     /// The merge patch for the spec of each role. It is empty for a LeaderWorkerSet.
     pub of_roles: Value,
-    /// The fields that count only at [`creation`], which are in neither patch.
+    /// The fields that apply only when a set or role is created (see [`creation`]). Neither merge
+    /// patch has them.
     pub at_creation: Value,
 }
 
@@ -131,7 +133,8 @@ impl Overrides {
         })
     }
 
-    /// Returns whether they have a part in the field at `path`, such as `spec.failurePolicy.rules`.
+    /// Returns whether the overrides set any part of the field at `path`, such as
+    /// `spec.failurePolicy.rules`.
     pub fn sets_field(&self, path: &str) -> bool {
         let has = |field: &str| {
             let pointer = format!("/{}", field.replace('.', "/"));
@@ -150,7 +153,7 @@ fn parse_yaml(text: &str) -> Result<Map<String, Value>, String> {
             "has {length} bytes, but may have at most {MAX_BYTES}"
         ));
     }
-    // Without aliases, the size of the text bounds the size of the result.
+    // Forbid YAML aliases, so that the size of the text bounds the size of the result.
     let options = serde_saphyr::options! {
         with_snippet: false,
         budget: serde_saphyr::budget! { max_aliases: 0, max_depth: 16 },
@@ -160,7 +163,7 @@ fn parse_yaml(text: &str) -> Result<Map<String, Value>, String> {
         Ok(Value::Null) => Ok(Map::new()),
         Ok(_) => Err("must be a YAML mapping of spec fields, such as `capacityPolicy: {}`".into()),
         Err(error) => {
-            // The parser appends advice for its callers to some messages.
+            // Cut off the advice for programmers that the parser appends to some messages.
             let mut reason = error.to_string();
             for advice in [", set DuplicateKeyPolicy", "use from_str_multiple"] {
                 reason.truncate(reason.find(advice).unwrap_or(reason.len()));

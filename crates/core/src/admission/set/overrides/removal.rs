@@ -1,8 +1,8 @@
-//! Resets the fields whose overrides an update removes.
+//! Resets the spec fields that an update removes from the `overrides` annotation.
 //!
-//! A patch, an apply and a client that writes back what it read all leave such a field in the spec,
-//! because they did not put it there. The value that it had before the override is not stored, so
-//! the field gets its default unless the client sends a value of its own.
+//! Admission put these fields into the spec, so a patch, an apply or a read-modify-write leaves
+//! them there. The value from before the override is not stored. A field therefore returns to its
+//! default, unless the client sends a value of its own.
 
 use lws_api::leaderworkerset::{LeaderWorkerSetSpec, RestartBackoff};
 use lws_api::names::annotation::{LAST_APPLIED, OVERRIDES};
@@ -18,16 +18,17 @@ use crate::model::state::Annotated as _;
 
 const LIMITS: &str = "/spec/rolloutStrategy/rollingUpdateConfiguration";
 
-/// Removes from `set` the values of the `previous` overrides that the `new` ones lack. Returns a
-/// warning that names them, because the client may have sent the same value on purpose.
+/// Removes from `set` the values that the `previous` overrides had and the `new` overrides lack.
+/// Returns a warning that names these fields, because the client may have sent the same value on
+/// purpose.
 pub(super) fn reset(
     set: &mut Value,
     previous: &Overrides,
     new: &Overrides,
     field_manager: &str,
 ) -> Option<String> {
-    // A client that replaces the set with a manifest sends no UID. All the fields that it sends
-    // are its own.
+    // A request without a UID replaces the set with a manifest. Every field then comes from the
+    // client, so reset nothing.
     if raw(set, "/metadata/uid").is_null() {
         return None;
     }
@@ -50,8 +51,8 @@ pub(super) fn reset(
     ))
 }
 
-/// Returns the fields in the manifest of an apply: in the `FieldsV1` format for a server-side
-/// apply, and otherwise the last manifest of a client-side apply, if there is one.
+/// Returns the fields that the client's own manifest sets. They are in the `FieldsV1` format for a
+/// server-side apply, and otherwise come from the `last-applied-configuration` annotation.
 fn applied_fields(set: &Value, field_manager: &str) -> Value {
     let entries = raw(set, "/metadata/managedFields").as_array();
     let entry = entries.into_iter().flatten().find(|entry| {
@@ -64,13 +65,15 @@ fn applied_fields(set: &Value, field_manager: &str) -> Value {
     }
 }
 
-/// Returns a field of the [`applied_fields`], in either format.
+/// Returns the child `name` of a value from [`applied_fields`], which is either plain JSON or
+/// `FieldsV1`.
 fn applied_field<'a>(parent: &'a Value, name: &str) -> &'a Value {
     let field = parent.get(name).or(parent.get(format!("f:{name}")));
     field.unwrap_or(&Value::Null)
 }
 
-/// Resets the spec of a set or role, and returns the paths of the removed fields.
+/// Removes the values of dropped overrides from the spec of a set or role. Returns the paths of the
+/// removed fields.
 fn reset_spec(owner: &mut Value, previous: &Value, new: &Value, applied: &Value) -> Vec<String> {
     let sent_surge = raw(raw(owner, LIMITS), "/maxSurge").clone();
     let Some(spec) = owner.get_mut("spec") else {
@@ -78,8 +81,10 @@ fn reset_spec(owner: &mut Value, previous: &Value, new: &Value, applied: &Value)
     };
     let previous = with_defaults(previous);
     let mut removed = remove_values(spec, &previous, new, applied_field(applied, "spec"));
-    // The client's own `maxUnavailable: 0` is invalid without surge, so the update would be denied
-    // again and again. Test: `removal_never_leaves_both_rollout_limits_at_zero`.
+    // Keep `maxSurge` if resetting it would leave both rollout limits at 0. For example, the
+    // client's own `maxUnavailable: 0` is invalid without surge, so every retry of the update would
+    // be denied.
+    // Test: `removal_never_leaves_both_rollout_limits_at_zero`.
     let surge = "rolloutStrategy.rollingUpdateConfiguration.maxSurge";
     if removed.iter().any(|path| path == surge) && is_blocked(owner) {
         removed.retain(|path| path != surge);
@@ -90,8 +95,8 @@ fn reset_spec(owner: &mut Value, previous: &Value, new: &Value, applied: &Value)
     removed
 }
 
-/// Adds the defaults that the API server has stored together with the overrides. They would keep a
-/// `restartBackoff` enabled.
+/// Adds the defaults of `restartBackoff` to the `overrides`, so that they are removed together with
+/// the override. Left in the spec, these defaults would keep the backoff enabled.
 fn with_defaults(overrides: &Value) -> Value {
     let mut overrides = overrides.clone();
     if let Some(backoff) = overrides.pointer_mut("/leaderWorkerTemplate/restartBackoff") {
@@ -104,8 +109,9 @@ fn with_defaults(overrides: &Value) -> Value {
     overrides
 }
 
-/// Removes the fields of `sent` that equal those in `previous`, and the objects that this empties,
-/// unless they are in `new` or were `applied`. Returns their paths.
+/// Removes each field of `sent` that still has its value from the `previous` overrides, and each
+/// object that becomes empty. Keeps the fields that are in the `new` overrides or in the client's
+/// `applied` manifest. Returns the removed paths.
 fn remove_values(sent: &mut Value, previous: &Value, new: &Value, applied: &Value) -> Vec<String> {
     let (Some(fields), Some(previous)) = (sent.as_object_mut(), previous.as_object()) else {
         return Vec::new();
@@ -118,7 +124,7 @@ fn remove_values(sent: &mut Value, previous: &Value, new: &Value, applied: &Valu
         let (new, applied) = (new.get(name), applied_field(applied, name));
         let nested = remove_values(field, value, new.unwrap_or(&Value::Null), applied);
         let is_left_over = field == value && !value.is_object() || *field == json!({});
-        // `FieldsV1` has an object in place of every value.
+        // In the `FieldsV1` format, an object stands for any value that the client applied.
         let is_applied = applied.is_object() || applied == field;
         if is_left_over && new.is_none() && !is_applied {
             fields.remove(name);

@@ -30,7 +30,7 @@ fn removed(snapshot: &LogSnapshot, second: i64) -> Vec<String> {
 }
 
 #[test]
-fn each_change_of_the_suspects_is_announced_once() {
+fn each_change_of_the_avoided_nodes_is_announced_once() {
     for (reported, expected) in [
         (
             &[][..],
@@ -94,7 +94,7 @@ fn later_good_start_clears_the_failed_starts_of_its_nodes() {
             let pod = pod.size(2).on_node(node).created_at(at(-100));
             cache.put(pod.ready_since(at(ready_at)));
         }
-        // Another set proves nothing.
+        // An available group of another set clears no failure.
         cache.put(lws("x"));
         cache.put(leader("x", 0).size(1).on_node("c").ready_since(at(5)));
         let snapshot = LogSnapshot::observe(failure_log("aBc! ab! ab c c"), &cache);

@@ -1,5 +1,6 @@
-//! A group is written as the number of its pods that are bound, starting with the leader. The
-//! others are unschedulable. All of that happened at second [`START`]. The deadline is 60 seconds.
+//! A group is written as the number of its pods that are bound, starting with the leader. Its other
+//! pods are unschedulable. All of that happened at second [`START`]. The deadline is 60 seconds. An
+//! expected value lists the leaders of the reclaimed groups.
 
 mod quota;
 
@@ -132,7 +133,7 @@ impl Namespace {
         triggers
     }
 
-    /// Stores the verdict, and returns the listed groups.
+    /// Stores the planned statuses, and returns the groups in `status.reclaims`.
     fn reconcile(&mut self, second: i64) -> Vec<String> {
         self.store(second);
         let mut listed = Vec::new();
@@ -155,7 +156,7 @@ impl Namespace {
 }
 
 #[test]
-fn highest_partial_index_yields_if_another_can_be_completed() {
+fn highest_partially_scheduled_index_is_reclaimed_if_another_can_be_completed() {
     for (groups, expected) in [
         (vec![2, 2, 1, 1], vec!["a-3"]),
         // A scale-down would remove the higher index anyway.
@@ -172,7 +173,7 @@ fn highest_partial_index_yields_if_another_can_be_completed() {
 }
 
 #[test]
-fn group_that_occupies_least_yields_with_hash_identity() {
+fn group_that_occupies_least_is_reclaimed_with_hash_identity() {
     let mut namespace = Namespace::of(set("a").hash_identity(), &[1, 2]);
     // The leaders of such a set are named after their ReplicaSet.
     for (group, bound_pods) in [(0, 1), (1, 2)] {
@@ -197,7 +198,7 @@ fn group_that_occupies_least_yields_with_hash_identity() {
 }
 
 #[test]
-fn yield_must_be_able_to_complete_another_group() {
+fn reclaim_must_be_able_to_complete_another_group() {
     // The small group occupies least, but the large one lacks more than that.
     let mut namespace = Namespace::of(set("small").size(2), &[1]).and(set("large").size(8), &[4]);
     assert_eq!(namespace.reconcile(OVERDUE), ["large-0"]);
@@ -326,7 +327,7 @@ fn group_leaves_a_rack_only_if_its_compute_domain_is_its_own() {
 }
 
 #[test]
-fn role_without_a_placed_group_yields_last() {
+fn role_without_a_scheduled_group_is_reclaimed_last() {
     for (prefill, decode, expected) in [
         (vec![3, 2], vec![1], "prefill-1"),
         (vec![3, 2], vec![1, 1], "prefill-1"),
@@ -342,7 +343,7 @@ fn role_without_a_placed_group_yields_last() {
 }
 
 #[test]
-fn groups_yield_one_at_a_time_and_are_ungated_together() {
+fn groups_are_reclaimed_one_at_a_time_and_ungated_together() {
     let mut namespace = Namespace::of(set("a"), &[2, 1]).and(set("b"), &[2, 1]);
     assert_eq!(namespace.reconcile(OVERDUE), ["b-1"]);
     assert_eq!(namespace.reconcile(OVERDUE + 1), ["b-1"]);
@@ -371,7 +372,7 @@ fn short_deadline_ends_the_wait_for_the_scheduler_only_once_it_has_bound_a_pod()
         (None, 15),
         // This pod completes its group.
         (Some(member("a", 0, 2)), 2),
-        // This one leaves its group partial.
+        // This pod leaves its group partially scheduled.
         (Some(member("a", 1, 1)), 2),
     ] {
         let mut namespace = Namespace::of(short("a"), &[2, 1]).and(short("b"), &[2, 1]);
@@ -387,7 +388,7 @@ fn short_deadline_ends_the_wait_for_the_scheduler_only_once_it_has_bound_a_pod()
     }
 }
 
-/// Lets `a-1` yield to `a-0`, but gives its node to `a-2`, a leader that has no workers yet.
+/// Reclaims `a-1` for `a-0`, but binds `a-2`, a leader that has no workers yet, to the freed node.
 fn with_starting_leader() -> Namespace {
     let mut namespace = Namespace::of(set("a"), &[2, 1, 0]);
     namespace.remove_group("a", 2);
@@ -401,7 +402,7 @@ fn with_starting_leader() -> Namespace {
 }
 
 #[test]
-fn leader_that_takes_the_freed_room_yields_in_the_same_round() {
+fn leader_that_takes_the_freed_nodes_is_reclaimed_in_the_same_round() {
     let mut namespace = with_starting_leader();
     assert_eq!(namespace.reconcile(OVERDUE + 200), ["a-1"]);
     for index in [1, 2] {
@@ -416,11 +417,11 @@ type Change = fn(&mut Namespace);
 #[test]
 fn round_waits_for_a_starting_leader_only_while_that_can_help() {
     let changes: [(Change, i64); 3] = [
-        // It never becomes ready.
+        // The starting leader never becomes ready.
         (|_| {}, 600),
-        // No group wants its node.
+        // No group needs the starting leader's node.
         (|it| it.remove_group("a", 0), 20),
-        // It got its node before the yield.
+        // The starting leader got its node before the reclaim.
         (
             |it| drop(it.cache.put(bound(member("a", 2, 0), OVERDUE - 1))),
             20,
@@ -434,7 +435,7 @@ fn round_waits_for_a_starting_leader_only_while_that_can_help() {
 }
 
 #[test]
-fn yield_is_withdrawn_if_the_group_finds_room_first() {
+fn reclaim_is_withdrawn_if_the_group_is_scheduled_first() {
     let mut namespace = Namespace::of(set("a"), &[2, 2]);
     assert_eq!(namespace.reconcile(OVERDUE), ["a-1"]);
     namespace.cache.put(bound(member("a", 1, 2), OVERDUE));
@@ -443,7 +444,7 @@ fn yield_is_withdrawn_if_the_group_finds_room_first() {
 }
 
 #[test]
-fn replacement_is_ungated_if_the_yield_is_stuck_or_pointless() {
+fn replacement_is_ungated_if_the_reclaim_is_stuck_or_pointless() {
     let changes: [(Change, i64); 4] = [
         // The leader is never deleted.
         (|_| {}, 600),
@@ -497,7 +498,7 @@ fn rounds_that_help_nobody_back_off_exponentially() {
 }
 
 #[test]
-fn backoff_is_kept_until_the_replacement_of_a_surge_group_has_its_nodes() {
+fn backoff_is_kept_until_the_replacement_of_a_surge_group_is_scheduled() {
     let backoff = json!({"unsuccessfulRounds": 1, "roundEndTime": at(OVERDUE).to_string()});
     let mut namespace = Namespace::of(set("a").status(json!({"reclaims": backoff})), &[3]);
     namespace.cache.put(leader_sts("a").replicas(2));
@@ -517,7 +518,7 @@ fn backoff_is_kept_until_the_replacement_of_a_surge_group_has_its_nodes() {
 }
 
 #[test]
-fn exclusive_group_yields_alone_and_tries_each_domain_in_sequence() {
+fn exclusive_group_is_reclaimed_without_a_competitor_and_tries_each_domain() {
     let mut namespace = Namespace::of(set("a"), &[1]);
     let mut now = OVERDUE;
     for (rack, avoided) in [
@@ -538,7 +539,7 @@ fn exclusive_group_yields_alone_and_tries_each_domain_in_sequence() {
 }
 
 #[test]
-fn exclusive_group_waits_for_its_backoff_and_makes_no_other_group_yield() {
+fn exclusive_group_waits_for_its_backoff_and_causes_no_other_reclaim() {
     let backoff = json!({"unsuccessfulRounds": 1, "roundEndTime": at(OVERDUE).to_string()});
     let mut namespace =
         Namespace::of(set("a").status(json!({"reclaims": backoff})), &[2]).and(set("b"), &[1]);
@@ -550,7 +551,7 @@ fn exclusive_group_waits_for_its_backoff_and_makes_no_other_group_yield() {
 }
 
 #[test]
-fn no_group_yields_if_the_status_has_no_room_to_record_it() {
+fn no_group_is_reclaimed_if_the_status_list_is_full() {
     let finished = |index: usize| {
         let (group, time) = (format!("gone-{index}"), at(0).to_string());
         json!({"group": group, "leaderUID": group, "time": time})
@@ -579,7 +580,7 @@ fn changes_of_one_set_enqueue_the_namespace_and_no_other_set() {
 }
 
 #[test]
-fn recorded_yield_enqueues_its_group() {
+fn recorded_reclaim_enqueues_its_group() {
     let mut namespace = Namespace::of(set("a"), &[2, 1]);
     let triggers = namespace.store(OVERDUE);
     assert_eq!(triggers.groups, [key("a-1")].into());
@@ -594,16 +595,16 @@ fn unschedulable_workers_are_reported_with_what_their_groups_occupy() {
     assert_eq!(progressing.unwrap().reason, "GroupUnschedulable");
     assert_eq!(
         progressing.unwrap().message,
-        "3 group(s) cannot be scheduled, and 2 of the groups occupy room for 3 pod(s) with 24 \
+        "3 group(s) cannot be scheduled, and 2 of the groups occupy capacity for 3 pod(s) with 24 \
          nvidia.com/gpu without serving. Add capacity, or set \
          capacityPolicy.schedulingDeadlineSeconds if several groups block each other or a group is \
          tied to too small a domain. The scheduler reports for pod a-1-2: Too many pods"
     );
 }
 
-/// The set `bad` has all its nodes, and the set `good` lacks one. They are revisions of one role.
+/// The set `bad` is scheduled, and the set `good` lacks one node. They are revisions of one role.
 #[test]
-fn revision_that_cannot_serve_yields_at_once_only_to_one_that_has_worked() {
+fn revision_that_cannot_serve_is_reclaimed_at_once_only_for_one_that_was_available() {
     let was_available = json!({"everAvailableRevisions": ["r"]});
     let gang = json!({"spec": {"scheduling": {}}});
     let elsewhere = json!({"workerTemplate": {"spec": {"nodeSelector": {"pool": "other"}}}});
@@ -645,10 +646,10 @@ fn revision_that_cannot_serve_yields_at_once_only_to_one_that_has_worked() {
 }
 
 #[test]
-fn loading_group_yields_while_another_role_of_its_revision_has_no_room() {
+fn loading_group_is_reclaimed_while_another_role_of_its_revision_lacks_capacity() {
     for (case, slice, revision, groups, expected) in [
-        ("no room", 0, "new", &[0][..], &["prefill-0"][..]),
-        ("room for one group", 0, "new", &[3, 0], &[]),
+        ("no capacity", 0, "new", &[0][..], &["prefill-0"][..]),
+        ("capacity for one group", 0, "new", &[3, 0], &[]),
         ("scaled to zero", 0, "new", &[], &[]),
         ("other slice", 1, "new", &[0], &[]),
         ("other revision", 0, "other", &[0], &[]),
@@ -694,7 +695,7 @@ fn choice_waits_for_a_deadline_that_is_about_to_end() {
 }
 
 #[test]
-fn binding_in_the_future_delays_no_yield() {
+fn binding_in_the_future_delays_no_reclaim() {
     let mut namespace = Namespace::of(set("a"), &[2, 1]);
     namespace
         .cache
@@ -746,7 +747,7 @@ fn claim_templates_of_any_name_are_one_resource() {
 }
 
 #[test]
-fn group_yields_a_wanted_node_although_its_workers_select_others() {
+fn group_on_a_wanted_node_is_reclaimed_although_its_workers_select_others() {
     let selecting = |name, pool| {
         let spec = json!({"nodeSelector": {"pool": pool}});
         set(name).spec(json!({"leaderWorkerTemplate": {"workerTemplate": {"spec": spec}}}))
@@ -760,7 +761,7 @@ fn group_yields_a_wanted_node_although_its_workers_select_others() {
 }
 
 #[test]
-fn partial_spare_yields_without_a_known_competitor() {
+fn partially_scheduled_surge_group_is_reclaimed_without_a_known_competitor() {
     for (eviction_surge, groups, expected) in [
         (1, [3, 1], vec!["a-1"]),
         (1, [3, 0], vec![]),

@@ -1,4 +1,5 @@
-//! The limits of one step. The step is built from them, and then checked against them.
+//! Computes the limits of one rollout step. The planner uses them both to build the step and to
+//! validate it.
 
 use lws_api::disaggregatedset::ScaleUpPolicy;
 
@@ -6,48 +7,52 @@ use super::outage::{self, Outage};
 use super::role_bounds::RoleBounds;
 use super::state::SliceRollout;
 
-/// A limit that an [attempt](super::attempts) relaxes, and how far.
+/// A rollout limit that a step may exceed, and by how much.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Relax {
-    /// A role may retire one group ahead of the window.
+    /// A role may scale down one group further than the proportion between roles allows.
     WindowByOne,
-    /// The window does not apply.
+    /// The roles need not progress in proportion.
     Window,
-    /// A role may add one group, even if it is at or above its ceiling.
+    /// A role may add one group, even if that exceeds `maxSurge`.
     CeilingByOne,
-    /// The target may lose groups that it will need, for a role that is owed room.
+    /// The new revision may shrink one role to free capacity for another role.
     TargetSize,
-    /// The floor of a growing role is based on its old size, as in a LeaderWorkerSet.
+    /// The minimum availability of a growing role is based on its old size, as in a
+    /// LeaderWorkerSet.
     FloorToOldSize,
-    /// The floor falls by one group in each role that is unschedulable and above its ceiling.
+    /// A role may exceed `maxUnavailable` by one group if it is unschedulable and above `maxSurge`.
     UnschedulableFloorsByOne,
-    /// The floor falls by one group in every role.
+    /// Every role may exceed `maxUnavailable` by one group.
     AllFloorsByOne,
-    /// The active revision may stop serving, if the roles allow that on a full cluster.
+    /// The old revision may stop serving, if the roles' `maxUnavailable` allows that on a full
+    /// cluster.
     Outage,
-    /// The active revision may lose its [broken](RoleBounds::is_broken) roles and their sub-roles.
-    BrokenRoles,
+    /// Old roles that [cannot serve](RoleBounds::cannot_serve) may be scaled to 0, with their
+    /// sub-roles.
+    NonServingRoles,
 }
 
-/// The bounds of all roles.
+/// The limits and group counts of all roles, for one rollout step.
 #[derive(Clone, Debug)]
 pub(super) struct Bounds {
-    /// Position of the active revision in [`SliceRollout::old`].
+    /// The index in [`SliceRollout::old`] of the revision that this step scales down.
     pub retiring: Option<usize>,
-    /// The active revision is [given up](SliceRollout::rolled_back).
+    /// Whether the user has rolled back from the revision that this step scales down.
     pub was_rolled_back: bool,
-    /// One row per role, indexed like [`SliceRollout::roles`].
     pub rows: Vec<RoleBounds>,
-    /// The active revision may stop serving. Each role still keeps its own floor of ready groups.
+    /// Whether the old revision may stop serving by losing all groups of one role. Each role still
+    /// keeps its own minimum of ready groups.
     pub allows_outage: bool,
-    /// The number of roles that are [owed room](RoleBounds::needs_capacity_from_other_roles).
+    /// The number of unschedulable roles that [other roles must leave capacity
+    /// for](RoleBounds::needs_capacity_from_other_roles).
     pub roles_needing_capacity: usize,
-    /// Whether the groups that a role lacks over all revisions wait for the rollout.
+    /// Whether a scale-up during the rollout applies at once or at the rollout's pace.
     pub scale_up_policy: ScaleUpPolicy,
 }
 
 impl Bounds {
-    /// Computes the bounds for retiring the old revision at index `retiring`, if any.
+    /// Computes the limits for scaling down the old revision at index `retiring`, if any.
     pub fn new(rollout: &SliceRollout, retiring: Option<usize>) -> Self {
         let rows = RoleBounds::rows(rollout, retiring);
         Self {
@@ -63,7 +68,7 @@ impl Bounds {
         }
     }
 
-    /// Computes the bounds with relaxed limits, which are applied in order.
+    /// Computes the limits of a step, and then loosens them by each of `relaxes` in order.
     pub fn relaxed(rollout: &SliceRollout, retiring: Option<usize>, relaxes: &[Relax]) -> Self {
         let mut bounds = Self::new(rollout, retiring);
         for relax in relaxes {
@@ -76,25 +81,28 @@ impl Bounds {
                 Relax::Outage => {
                     bounds.allows_outage = outage::without_capacity(rollout, &bounds.rows)
                 }
-                Relax::BrokenRoles => {
+                Relax::NonServingRoles => {
                     bounds.allows_outage = true;
                     for row in bounds
                         .rows
                         .iter_mut()
-                        .filter(|row| row.is_broken(bounds.was_rolled_back))
+                        .filter(|row| row.cannot_serve(bounds.was_rolled_back))
                     {
                         row.floor = 0;
                     }
                 }
-                // The check reads these directly.
+                // These variants change no stored limit. `check.rs` handles them when it validates
+                // the step.
                 Relax::WindowByOne | Relax::Window | Relax::CeilingByOne | Relax::TargetSize => {}
             }
         }
         bounds
     }
 
-    /// Gives up no more than one group, because a percentage was resolved against the new size.
-    // Test: `only_old_group_makes_room_for_several_smaller_ones_if_the_limits_let_it_go`.
+    /// Lowers the `floor` (minimum ready groups) of each growing role to its old size minus
+    /// `maxUnavailable`. Subtracts at most 1, because a percentage was resolved against the larger,
+    /// new size.
+    // Test: `only_old_group_is_retired_for_several_smaller_ones_if_the_limits_allow_it`.
     fn base_floors_on_old_size(&mut self) {
         for row in &mut self.rows {
             if row.old_size > 0 && row.role.desired > row.old_size {
@@ -104,13 +112,15 @@ impl Bounds {
         }
     }
 
-    /// Lowers the floors of the selected roles by one group, but normally not to 0.
+    /// Lowers the `floor` (minimum ready groups) of the selected roles by one. It reaches 0 only if
+    /// no revision serves.
     // Test: `fallback_lowers_a_floor_to_zero_only_to_end_an_outage`.
     fn lower_floors(&mut self, is_selected: fn(&RoleBounds) -> bool) {
         let is_down = self.allows_outage && self.rows.iter().all(|row| row.total_serving == 0);
         for row in self.rows.iter_mut().filter(|row| is_selected(row)) {
             if is_down && row.has_unschedulable_surge() {
-                // Keeping even the last ready group would make the outage permanent.
+                // Nothing serves, so let this role lose even its last ready group. Otherwise its
+                // new pods would never get capacity.
                 row.floor = row.floor.min(row.total_ready).saturating_sub(1);
             } else if row.floor > 1 {
                 row.floor -= 1;
@@ -118,8 +128,8 @@ impl Bounds {
         }
     }
 
-    /// Computes the bounds for shrinking the target. It takes the place of the active revision, so
-    /// that the availability rules of a retirement apply to it.
+    /// Computes the limits for shrinking the new revision. Its counts move into the `retiring`
+    /// fields, so that the availability checks for old revisions apply to it.
     pub fn for_target(&self, rollout: &SliceRollout) -> Self {
         let mut bounds = Self::new(rollout, None);
         for (row, relaxed) in bounds.rows.iter_mut().zip(&self.rows) {
@@ -131,12 +141,12 @@ impl Bounds {
         bounds
     }
 
-    /// Returns the current replicas of the active revision.
+    /// Returns each role's replicas in the old revision that is being scaled down.
     pub fn retiring_replicas(&self) -> Vec<u64> {
         self.rows.iter().map(|row| row.retiring.replicas).collect()
     }
 
-    /// Returns the current replicas of the target.
+    /// Returns each role's replicas in the new revision.
     pub fn target_replicas(&self) -> Vec<u64> {
         self.rows.iter().map(|row| row.target.replicas).collect()
     }

@@ -11,16 +11,16 @@ use super::state::{ReplicaStep, SliceRollout};
 use super::window::Window;
 use super::{retire, scale_down, scale_up};
 
-/// An invariant that a step breaks.
+/// The reason why a rollout step is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Violation {
     /// No replica count changes.
     #[error("the step changes nothing")]
     Empty,
-    /// A count is missing, an old revision grows, or the target shrinks when it must not.
+    /// A count is missing, an old revision grows, or the new revision shrinks too far.
     #[error("a replica count changes in the wrong direction")]
     Direction,
-    /// A role grows above its ceiling.
+    /// A role grows above `replicas + maxSurge`.
     #[error("a role exceeds maxSurge")]
     Ceiling,
     /// A role gets too far ahead of the others.
@@ -29,15 +29,16 @@ pub enum Violation {
     /// An old revision loses one role but keeps others, which cannot serve without it.
     #[error("an old revision is left without one of its roles")]
     Completeness,
-    /// A role drops below its floor.
+    /// A role drops below `replicas - maxUnavailable` ready groups.
     #[error("a role exceeds maxUnavailable")]
     Availability,
-    /// The step grows although it relaxes a limit to remove groups, or the reverse.
+    /// A step that is meant to remove groups adds some, or the reverse.
     #[error("the changes do not match the kind of step")]
     WrongKind,
 }
 
-/// Returns the first invariant that `step` breaks, beyond the limits that it `relaxes`.
+/// Validates `step` against all rollout limits except those in `relaxes`. Returns the first
+/// violation.
 pub(super) fn check(
     rollout: &SliceRollout,
     step: &ReplicaStep,
@@ -80,13 +81,15 @@ impl StepChecker<'_> {
         step.target.len() == roles && (step.old.len() == roles || has_no_old_revision)
     }
 
-    /// Checks that old revisions only shrink, and that the target shrinks only as far as permitted.
+    /// Checks that the old revision does not grow, and that the new revision shrinks only as far as
+    /// permitted.
     fn keeps_direction(&self) -> bool {
         if self.old().any(|(row, count)| count > row.retiring.replicas) {
             return false;
         }
         if self.retires() {
-            // If both shrank, each would rely on the other's ready groups.
+            // The old and new revisions must not shrink in the same step, because each scale-down
+            // relies on the other revision's ready groups.
             return !self.shrinks();
         }
         self.target().all(|(row, count)| {
@@ -123,7 +126,8 @@ impl StepChecker<'_> {
         })
     }
 
-    /// Checks that the active revision keeps a group of every required role, or of none.
+    /// Checks that the old revision either keeps a group of every running role or loses all roles
+    /// together, unless an outage is allowed.
     fn keeps_complete(&self) -> bool {
         let running = || self.old().filter(|(row, _)| row.retiring.replicas > 0);
         self.bounds.allows_outage
@@ -154,12 +158,12 @@ impl StepChecker<'_> {
         })
     }
 
-    /// Pairs each role with its next count in the active revision.
+    /// Pairs each role with its next replicas in the old revision.
     fn old(&self) -> impl Iterator<Item = (&RoleBounds, u64)> {
         zip(&self.bounds.rows, self.step.old.iter().copied())
     }
 
-    /// Pairs each role with its next count in the target.
+    /// Pairs each role with its next replicas in the new revision.
     fn target(&self) -> impl Iterator<Item = (&RoleBounds, u64)> {
         zip(&self.bounds.rows, self.step.target.iter().copied())
     }

@@ -1,23 +1,25 @@
-//! Decides when a rollout may cause an *outage*: retire the last old group of one role, although
-//! the other roles of that revision cannot serve without it.
+//! Decides when a rollout may cause an *outage*: remove the last old group of one role, so that the
+//! old revision cannot serve.
 //!
 //! For example, prefill has 1 group and decode has 2, both with `maxSurge: 0` and
-//! `maxUnavailable: 1`. The limits of prefill let its group go first, but those of decode promise
-//! that one group serves. So prefill gets a group above `maxSurge`, and its old group goes first
-//! only if there is no room for that.
+//! `maxUnavailable: 1`. Prefill's limits allow deleting its only group, but decode's limits require
+//! that one group serves. So the rollout first creates a prefill group above `maxSurge`. It deletes
+//! the old group first only if the new group lacks capacity.
 
 use super::rename::Renames;
 use super::role_bounds::RoleBounds;
 use super::state::SliceRollout;
 
-/// When the limits of the roles allow an outage, from the strictest case.
+/// When a rollout may make an old revision stop serving, from the strictest case to the loosest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Outage {
-    /// Every role keeps a group, or some role has `maxUnavailable: 0`.
+    /// No outage is allowed: every role must keep a group, or some role has `maxUnavailable: 0`.
     Never,
-    /// Only some roles may lose all their groups, so the rollout first looks for room.
+    /// An outage is allowed only if the new groups lack capacity. `maxUnavailable` covers all
+    /// groups of some roles, but not of others.
     WithoutCapacity,
-    /// Every role may lose all its groups, or there is no service left to protect.
+    /// An outage is allowed immediately: `maxUnavailable` covers all groups of every role, or the
+    /// revision is already down.
     AtOnce,
 }
 
@@ -33,9 +35,10 @@ impl Outage {
             .unwrap_or(Self::Never)
     }
 
-    /// Returns when the active revision may stop serving.
+    /// Returns when the old revision that is being scaled down may stop serving.
     pub(super) fn of_retiring(rollout: &SliceRollout, rows: &[RoleBounds]) -> Self {
-        // Only replicas show that a revision is lost, because an unready group may recover.
+        // Treat the revision as permanently down only if a role has 0 replicas, because an unready
+        // group may recover.
         // Test: `old_revision_outlasts_an_unready_group_while_the_target_does_not_serve`.
         let is_retired = |row: &RoleBounds| row.baseline > 0 && row.retiring.replicas == 0;
         if !kept_roles(rows).any(may_stop) {
@@ -47,7 +50,8 @@ impl Outage {
         } else if kept_roles(rows).any(|row| row.role.max_unavailable == 0) {
             Self::Never
         } else if rollout.lacks_capacity() && rows.iter().any(|row| has_failed(rollout, row)) {
-            // Waiting for the groups that load would only prolong the outage.
+            // The old revision is already down. Free its capacity without waiting for new groups
+            // that are still starting.
             // Test: `slice_that_is_down_does_not_wait_for_loading_groups`.
             Self::AtOnce
         } else {
@@ -56,8 +60,8 @@ impl Outage {
     }
 }
 
-/// Lists the roles that both the active revision and the target need. The limits of the others
-/// promise nothing about the old groups.
+/// Lists the roles that both the old and the new revision need. Only their `maxUnavailable` decides
+/// whether an outage is allowed.
 // Test: `added_and_removed_roles_do_not_prevent_an_outage`.
 fn kept_roles(rows: &[RoleBounds]) -> impl Iterator<Item = &RoleBounds> {
     rows.iter()
@@ -68,7 +72,8 @@ fn may_stop(row: &RoleBounds) -> bool {
     row.role.may_stop(row.old_size)
 }
 
-/// Checks whether a role that may stop has had no Ready leader in the active revision for a minute.
+/// Checks whether an old role has had no Ready leader for a minute, and `maxUnavailable` lets it
+/// lose all its groups.
 fn has_failed(rollout: &SliceRollout, row: &RoleBounds) -> bool {
     row.baseline > 0
         && may_stop(row)
@@ -76,9 +81,11 @@ fn has_failed(rollout: &SliceRollout, row: &RoleBounds) -> bool {
         && !rollout.has_newly_unready_group
 }
 
-/// Checks whether an outage is allowed in a rollout that lacks room, and that waiting cannot help.
+/// Checks whether the old revision may stop serving, given that the new revision lacks capacity and
+/// waiting cannot help.
 pub(super) fn without_capacity(rollout: &SliceRollout, rows: &[RoleBounds]) -> bool {
-    // A role that grows from one group gives it up only for its own new groups.
+    // A role that grows from one group may lose that group only if its own new pods are
+    // unschedulable.
     let needs_stop = |row: &RoleBounds| {
         row.role.may_lose_all_groups() || (may_stop(row) && row.role.is_unschedulable)
     };
@@ -90,8 +97,8 @@ pub(super) fn without_capacity(rollout: &SliceRollout, rows: &[RoleBounds]) -> b
     }
 }
 
-/// Checks whether the active revision is already down, and the target lacks only the roles that
-/// have failed there. Their old groups would otherwise keep the room that ends the outage.
+/// Checks whether some old roles have failed, and every other role has a ready new group. Deleting
+/// the failed groups then frees the capacity that ends the outage.
 // Test: `failed_role_is_replaced_once_the_target_lacks_nothing_else`.
 fn lacks_only_failed_roles(rollout: &SliceRollout, rows: &[RoleBounds]) -> bool {
     let mut required = rows.iter().filter(|row| row.role.desired > 0);

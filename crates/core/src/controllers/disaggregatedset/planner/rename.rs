@@ -1,8 +1,8 @@
 //! Pairs the roles that an update removes with those that it adds, so that the rest of the planner
 //! sees a renamed role as one role.
 //!
-//! On its own, a removed role has a floor of 0 and an added role has no old groups to wait for, so
-//! the first would stop at once and the second start at full size.
+//! Without the pairing, the removed role would stop at once, and the added role would start at full
+//! size.
 // Test: `renaming_all_roles_takes_the_steps_of_a_template_change`.
 
 use std::cmp::Reverse;
@@ -10,7 +10,7 @@ use std::iter::zip;
 
 use super::state::{ReplicaCounts, ReplicaStep, RoleState, SliceRollout};
 
-/// The positions of the old and the new name of each renamed role, for each old revision.
+/// For each old revision, the role indexes (old name, new name) of each renamed role.
 pub(super) struct Renames(Vec<Vec<(usize, usize)>>);
 
 impl Renames {
@@ -22,7 +22,8 @@ impl Renames {
         )
     }
 
-    /// Returns the rollout as if its old groups already had the new names.
+    /// Returns a copy of `rollout` in which the old groups of renamed roles are counted under the
+    /// new names.
     pub fn with_new_names(&self, rollout: &SliceRollout) -> SliceRollout {
         let mut renamed = rollout.clone();
         for (revision, pairs) in zip(&mut renamed.old, &self.0) {
@@ -30,8 +31,8 @@ impl Renames {
                 revision.swap(*old, *new);
             }
         }
-        // The sub-roles of a shared child move with their counts. Otherwise a renamed one would
-        // seem to retire entirely, and nothing would protect its ready groups.
+        // Rename the sub-roles too. Otherwise a renamed sub-role would seem to be scaled to 0, and
+        // its ready groups would not be protected.
         // Test: `renamed_sub_role_loses_no_ready_group_to_the_retirement_of_another`.
         for child in &mut renamed.shared_children {
             for (old, new) in self.in_revision(Some(child.revision)) {
@@ -47,7 +48,8 @@ impl Renames {
         renamed
     }
 
-    /// Translates a step of that rollout to the names that the old groups really have.
+    /// Reverses [`Self::with_new_names`] for `step`, so that its old counts use the real role
+    /// names.
     pub fn with_old_names(&self, mut step: ReplicaStep) -> ReplicaStep {
         for (old, new) in self.in_revision(step.retiring) {
             step.old.swap(old, new);
@@ -61,11 +63,11 @@ impl Renames {
     }
 }
 
-/// Pairs the removed roles of an old revision with the added ones, largest first. Those that are
-/// left over are plain removals or additions.
+/// Pairs the removed roles of an old revision with the added roles, largest first. Unpaired roles
+/// are plain removals or additions.
 ///
-/// The spec does not say which role replaces which. If only names change, this order pairs roles of
-/// the same size and `maxUnavailable`, which have the same floor.
+/// The spec does not say which role replaces which. If only names change, this order pairs roles
+/// with the same size and `maxUnavailable`.
 // Tests: `renaming_all_roles_takes_the_steps_of_a_template_change`,
 // `role_that_is_split_keeps_the_floor_of_the_largest_new_role`.
 fn pairs(roles: &[RoleState], revision: &[ReplicaCounts]) -> Vec<(usize, usize)> {

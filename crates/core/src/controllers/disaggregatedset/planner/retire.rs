@@ -1,4 +1,4 @@
-//! Scales down the active revision as far as availability allows.
+//! Retires (scales down) an old revision as far as availability allows.
 
 use std::iter::zip;
 
@@ -8,27 +8,26 @@ use super::state::{ReplicaCounts, SliceRollout};
 use super::window::Window;
 use crate::model::serving::revision_serves;
 
-/// Returns the next replicas of the active revision, never more than it has.
+/// Returns each role's next replicas in the old revision that is being scaled down.
 ///
-/// It starts from the lowest counts that keep the floors, and each further rule only raises them:
-/// [unready groups](unready_old_groups) may be kept, the roles stay in proportion, and the revision
-/// keeps every role until its last step.
+/// It starts from the lowest counts that `maxUnavailable` allows. It then raises them to keep
+/// [unready groups](may_retire_unready) that may recover, to keep the roles in proportion, and to
+/// keep a group of every role.
 ///
-/// For example, prefill and decode have 8 and 4 groups and `maxUnavailable: 2`, so their floors are
-/// 6 and 2. Once 2 new groups of each serve, 4 and 0 old groups would meet the floors. But prefill
-/// would then be 2/4 retired and decode 4/4, and old prefill groups cannot serve without an old
-/// decode group. The result is 4 and 1.
+/// For example, prefill and decode have 8 and 4 groups and `maxUnavailable: 2`, so 6 and 2 must
+/// serve. Once 2 new groups of each serve, 4 and 0 old groups would be enough. But old prefill
+/// groups cannot serve without an old decode group, so the result is 4 and 1.
 pub(super) fn next_replicas(rollout: &SliceRollout, bounds: &Bounds) -> Vec<u64> {
     let mut counts = lowest_safe(bounds);
-    if unready_old_groups(rollout, bounds) == UnreadyOldGroups::Keep {
+    if !may_retire_unready(rollout, bounds) {
         keep_unready(bounds, &mut counts);
     }
     keep_within_window(bounds, &mut counts);
     keep_complete(bounds, &mut counts);
-    // Keeping a role's last group reduces its progress, which moves the window back.
+    // Balance the roles again. Keeping one role's last group can put the other roles too far ahead.
     keep_within_window(bounds, &mut counts);
-    // The counts were derived per role, but whether the revision serves depends on all of them.
-    // Retiring nothing is always safe.
+    // The counts were computed per role, so verify them together. If they are unsafe, keep the
+    // current replicas.
     if is_safe(bounds, &counts) {
         counts
     } else {
@@ -36,8 +35,8 @@ pub(super) fn next_replicas(rollout: &SliceRollout, bounds: &Bounds) -> Vec<u64>
     }
 }
 
-/// Returns the lowest count of each role that keeps the serving and ready groups that [`is_safe`]
-/// requires.
+/// Returns each role's lowest old replica count that leaves enough ready and serving groups for
+/// `maxUnavailable`.
 pub(super) fn lowest_safe(bounds: &Bounds) -> Vec<u64> {
     let needed_serving = |row: &RoleBounds| {
         if bounds.allows_outage {
@@ -45,7 +44,8 @@ pub(super) fn lowest_safe(bounds: &Bounds) -> Vec<u64> {
         }
         required_serving(row).saturating_sub(row.serving_elsewhere())
     };
-    // If any role depends on this revision, every required role must keep a ready group in it.
+    // If any role still needs this revision to serve, every role must keep a ready group in it,
+    // because a request needs all roles.
     // Test: `role_whose_new_groups_meet_its_floor_keeps_a_ready_old_group_for_the_other_role`.
     let must_serve = bounds.rows.iter().any(|row| needed_serving(row) > 0);
     let lowest = |row: &RoleBounds| {
@@ -62,21 +62,24 @@ pub(super) fn lowest_safe(bounds: &Bounds) -> Vec<u64> {
     bounds.rows.iter().map(lowest).collect()
 }
 
-/// Returns the serving groups that a role must keep over all revisions: its floor, or what it has
-/// if that is less. The second case lets a rollout replace a revision that is already broken.
+/// Returns how many serving groups a role must keep over all revisions: normally
+/// `replicas - maxUnavailable`. If fewer serve now, that number is enough, so that a rollout can
+/// replace a failed revision.
 // Test: `unready_groups_can_be_retired`.
 fn required_serving(row: &RoleBounds) -> u64 {
     row.floor.min(row.total_serving)
 }
 
-/// Returns the ready groups that a role must keep, even in revisions that do not serve. They can
-/// take minutes to start, and serve again as soon as the missing role recovers.
+/// Returns how many ready groups a role must keep, counting revisions that cannot serve because
+/// another role is down. Those groups take minutes to start, and serve again once that role
+/// recovers.
 // Test: `ready_old_groups_count_even_if_another_role_of_their_revision_has_no_groups`.
 fn required_ready(row: &RoleBounds) -> u64 {
     row.floor.min(row.total_ready)
 }
 
-/// Returns the lowest count at which a role has its floor of Ready leaders, or loses none.
+/// Returns the lowest old replica count that leaves a role `replicas - maxUnavailable` Ready
+/// leaders. An unready group with a Ready leader counts, because it may still answer requests.
 // Test: `old_groups_with_a_ready_leader_are_retired_only_down_to_the_floor`.
 fn lowest_with_leader_only_ready(row: &RoleBounds) -> u64 {
     if row.retiring.leader_only_ready.count == 0 {
@@ -91,11 +94,11 @@ fn lowest_with_leader_only_ready(row: &RoleBounds) -> u64 {
     )
 }
 
-/// Returns the lowest count that is sure to leave `needed` of the `ready` groups.
+/// Returns the lowest replica count that is sure to leave `needed` of the `ready` groups.
 ///
-/// The StatefulSet or ReplicaSet picks the groups to remove. Beyond the unready tail, assume that
-/// each is ready. To leave 2 ready groups of 3 replicas with 2 ready, the count is therefore 2 if
-/// the unready group has the highest ordinal, and 3 otherwise.
+/// Assumes that every removed group is ready, except the unready groups that are known to be
+/// removed first. For example, 2 of 3 groups are ready and both are needed. The result is 2 if the
+/// unready group has the highest ordinal, and 3 otherwise.
 // Test: `role_below_its_floor_retires_only_its_unready_tail_and_only_in_a_rollback`.
 fn min_replicas(retiring: ReplicaCounts, ready: u64, needed: u64) -> u64 {
     if needed == 0 {
@@ -105,53 +108,45 @@ fn min_replicas(retiring: ReplicaCounts, ready: u64, needed: u64) -> u64 {
     retiring.replicas.saturating_sub(removable)
 }
 
-/// The treatment of unready old groups that a role would need for its floor if they were ready.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum UnreadyOldGroups {
-    Keep,
-    Retire,
-}
-
-/// Decides whether unready old groups are more likely to serve again than their replacements.
+/// Checks whether unready old groups may be removed although their role has too few ready groups.
 ///
-/// Retiring an unready group costs nothing at that moment, but old revisions never grow again. A
-/// stalled rollout would therefore lose a group for good with every crash, eviction or failed
-/// probe.
+/// By default they are kept, because they may recover, and old revisions do not grow again unless
+/// the rollout is stopped. Otherwise a stalled rollout would lose a group with every crash.
 // Tests: `unready_old_groups_are_kept_while_new_groups_are_unavailable`,
-// `unready_old_groups_make_way_for_a_target_that_has_worked`.
-fn unready_old_groups(rollout: &SliceRollout, bounds: &Bounds) -> UnreadyOldGroups {
-    let roles = &rollout.roles;
-    if !roles.iter().any(|role| role.is_starting()) {
-        // No new group can still fail to start. This includes the first step of a rollout, so a fix
-        // can replace a broken revision on a full cluster. Test: `unready_groups_can_be_retired`.
-        return UnreadyOldGroups::Retire;
+// `unready_old_groups_are_retired_for_a_target_that_has_been_available`.
+fn may_retire_unready(rollout: &SliceRollout, bounds: &Bounds) -> bool {
+    if !rollout.roles.iter().any(|role| role.is_starting()) {
+        // Every new group is available, or none exists yet. Removing the unready old groups lets a
+        // corrected template start on a full cluster. Test: `unready_groups_can_be_retired`.
+        true
+    } else if bounds.was_rolled_back {
+        may_retire_unready_in_rollback(rollout)
+    } else {
+        // Remove unready old groups only if the new revision serves and needs their capacity.
+        rollout.target_serves() && rollout.is_unschedulable()
     }
-    let target_serves = rollout.target_serves();
-    let stays_down = bounds.was_rolled_back && !rollout.has_newly_unready_group;
-    if (target_serves || stays_down) && rollout.is_unschedulable() {
-        // The target is known to work, and needs their capacity.
-        // Test: `pending_rollback_waits_for_a_role_that_has_just_become_unready`.
-        return UnreadyOldGroups::Retire;
-    }
-    if bounds.was_rolled_back && target_serves {
-        // After a rollback, the old revision is the broken one.
-        return UnreadyOldGroups::Retire;
-    }
-    if bounds.was_rolled_back
-        && roles.iter().any(|role| role.target.committed > 0)
-        && rollout.old.iter().flatten().all(|old| old.ready == 0)
-    {
-        // The restored revision does not serve yet, but only it has any ready group.
-        // Test: `rollback_retires_a_failed_revision_while_a_restored_role_is_unready`.
-        return UnreadyOldGroups::Retire;
-    }
-    UnreadyOldGroups::Keep
 }
 
-/// Checks whether the first step has to wait, because it would retire a role that may only be busy.
+/// Checks whether a rollback may remove the unready groups of the revision that it replaces. It may
+/// in any of these cases:
 ///
-/// The target does not grow meanwhile. Once it is starting, [unready groups](unready_old_groups)
-/// are kept, and a fix on a full cluster would never get their room.
+/// - The restored revision serves.
+/// - The restored revision is unschedulable, and no old role has only just become unready.
+/// - The restored revision is the only one with a ready group.
+// Tests: `pending_rollback_waits_for_a_role_that_has_just_become_unready`,
+// `rollback_retires_a_failed_revision_while_a_restored_role_is_unready`.
+fn may_retire_unready_in_rollback(rollout: &SliceRollout) -> bool {
+    let needs_capacity = rollout.is_unschedulable() && !rollout.has_newly_unready_group;
+    let is_only_ready_revision = rollout.roles.iter().any(|role| role.target.committed > 0)
+        && rollout.old.iter().flatten().all(|old| old.ready == 0);
+    rollout.target_serves() || needs_capacity || is_only_ready_revision
+}
+
+/// Checks whether the rollout must delay its first step, because an old role has just become
+/// unready and may recover.
+///
+/// The new revision must not grow during the delay either. Once new groups are starting, [unready
+/// old groups are kept](may_retire_unready), and would never free their capacity.
 // Test: `first_step_waits_for_a_role_that_has_just_become_unready`.
 pub(super) fn awaits_recovery(rollout: &SliceRollout) -> bool {
     if !rollout.has_newly_unready_group || rollout.target_serves() {
@@ -159,8 +154,7 @@ pub(super) fn awaits_recovery(rollout: &SliceRollout) -> bool {
     }
     rollout.candidates().into_iter().any(|retiring| {
         let bounds = Bounds::new(rollout, Some(retiring));
-        if bounds.was_rolled_back || unready_old_groups(rollout, &bounds) == UnreadyOldGroups::Keep
-        {
+        if bounds.was_rolled_back || !may_retire_unready(rollout, &bounds) {
             return false;
         }
         let counts = next_replicas(rollout, &bounds);
@@ -170,7 +164,8 @@ pub(super) fn awaits_recovery(rollout: &SliceRollout) -> bool {
     })
 }
 
-/// Keeps the replicas that each role needs for its floor, whether or not they are ready.
+/// Raises `counts` so that each role keeps `replicas - maxUnavailable` groups over all revisions,
+/// counting unready old groups too.
 // Test: `target_that_does_not_serve_replaces_old_groups_only_if_they_can_never_serve_again`.
 fn keep_unready(bounds: &Bounds, counts: &mut [u64]) {
     let is_complete = bounds
@@ -179,18 +174,20 @@ fn keep_unready(bounds: &Bounds, counts: &mut [u64]) {
         .all(|row| row.baseline == 0 || row.retiring.replicas > 0);
     for (row, count) in zip(&bounds.rows, counts) {
         let replacements = if is_complete && !bounds.allows_outage {
-            // The old groups could serve again, so only groups that serve replace them.
+            // The old revision could serve again, so count new groups as replacements only if the
+            // new revision serves.
             row.target_serving
         } else {
             row.target.committed
         };
-        let inactive = row.old_replicas.saturating_sub(row.retiring.replicas);
-        let needed = row.floor.saturating_sub(inactive + replacements);
+        let other_old = row.old_replicas.saturating_sub(row.retiring.replicas);
+        let needed = row.floor.saturating_sub(other_old + replacements);
         *count = (*count).max(needed.min(row.retiring.replicas));
     }
 }
 
-/// Keeps each role from retiring far ahead of the others, except for its excess.
+/// Raises `counts` so that no role scales down far ahead of the others. Groups above `maxSurge`
+/// (`excess`) may be removed regardless.
 // Test: `role_above_its_ceiling_retires_ahead_only_if_the_capacity_is_needed`.
 fn keep_within_window(bounds: &Bounds, counts: &mut [u64]) {
     let window = window(bounds, counts);
@@ -200,14 +197,16 @@ fn keep_within_window(bounds: &Bounds, counts: &mut [u64]) {
     }
 }
 
-/// Returns the window of a retirement to `counts`.
+/// Returns the [`Window`], which limits how far a role may be ahead of the others, for a scale-down
+/// to `counts`.
 pub(super) fn window(bounds: &Bounds, counts: &[u64]) -> Option<Window> {
     let retired = zip(&bounds.rows, counts)
         .map(|(row, count)| (row.baseline, row.baseline.saturating_sub(*count)));
     Window::new(retired)
 }
 
-/// Returns the lowest count that `window` allows, if `exempt` groups may be retired in any case.
+/// Returns the lowest old replica count that keeps a role in proportion with the others. `exempt`
+/// groups may be removed regardless.
 pub(super) fn lowest_in_window(window: Option<Window>, row: &RoleBounds, exempt: u64) -> u64 {
     let max_retired = window.map_or(0, |window| window.max_progress(row.baseline));
     u64::min(
@@ -216,8 +215,8 @@ pub(super) fn lowest_in_window(window: Option<Window>, row: &RoleBounds, exempt:
     )
 }
 
-/// Keeps one group of every required role until all roles can reach 0 together. Otherwise the
-/// remaining groups would occupy capacity without serving.
+/// Keeps one old group of every running role until all roles can reach 0 together. Without one
+/// role, the others would occupy capacity without serving.
 // Test: `roles_give_up_their_last_groups_together`.
 fn keep_complete(bounds: &Bounds, counts: &mut [u64]) {
     if bounds.allows_outage || counts.iter().all(|count| *count == 0) {
@@ -228,10 +227,10 @@ fn keep_complete(bounds: &Bounds, counts: &mut [u64]) {
     }
 }
 
-/// Checks that a scale-down to `counts` leaves every role at its floor, or no worse off than it is.
+/// Checks that scaling the old revision down to `counts` respects each role's `maxUnavailable`. A
+/// role that already exceeds it must not lose more ready groups.
 ///
-/// The requirement counts all ready groups, but only committed ones can meet it, so a group that
-/// the previous retirement is still removing cannot justify the next retirement.
+/// Groups that an earlier scale-down is still removing do not count as remaining.
 // Tests: `terminating_groups_do_not_justify_a_retirement`,
 // `uncommitted_target_groups_do_not_justify_a_retirement`.
 pub(super) fn is_safe(bounds: &Bounds, counts: &[u64]) -> bool {
@@ -248,15 +247,15 @@ pub(super) fn is_safe(bounds: &Bounds, counts: &[u64]) -> bool {
     })
 }
 
-/// Checks whether a role has enough ready groups after the active revision has `lost` some.
+/// Checks whether a role still has enough ready groups after `lost` ready old groups are removed.
 fn keeps_ready(row: &RoleBounds, lost: u64) -> bool {
     let left = row.retiring.committed.saturating_sub(lost);
     lost == 0 || row.committed_elsewhere() + left >= required_ready(row)
 }
 
-/// Checks whether a role has enough serving groups once the active revision has only `left`.
+/// Checks whether a role has enough serving groups if only `left` remain in the old revision.
 fn keeps_serving(row: &RoleBounds, lost: u64, left: u64) -> bool {
-    // A role that loses no group itself is affected only if its revision stops serving.
+    // A role that loses no group is unaffected, as long as its revision keeps serving.
     // Test: `role_that_loses_no_group_does_not_block_the_retirement_of_another`.
     if lost == 0 && left > 0 {
         return true;
@@ -264,8 +263,8 @@ fn keeps_serving(row: &RoleBounds, lost: u64, left: u64) -> bool {
     row.serving_elsewhere() + left >= required_serving(row)
 }
 
-/// Returns the serving groups of the active revision at `counts`. All are 0 if a required role
-/// loses its last ready group.
+/// Returns each role's serving groups in the old revision after a scale-down to `counts`. All are 0
+/// if a required role loses its last ready group.
 // Test: `retirement_that_takes_the_last_ready_group_of_a_required_role_is_unsafe`.
 fn serving_after(bounds: &Bounds, counts: &[u64]) -> Vec<u64> {
     let left = |row: &RoleBounds, count| {

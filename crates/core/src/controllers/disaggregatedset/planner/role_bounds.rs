@@ -1,5 +1,5 @@
-//! Derives each role's floor, ceiling and sums over the revisions, for one choice of the
-//! [active](super::state::ReplicaStep) revision.
+//! Computes each role's minimum and maximum number of groups for one rollout step, and sums its
+//! groups over the revisions.
 
 use std::iter::zip;
 
@@ -12,43 +12,44 @@ use super::state::{ReplicaCounts, RoleState, SliceRollout};
 pub(super) struct RoleBounds {
     pub role: RoleState,
 
-    /// The *floor*: groups that must stay available over all revisions. It is normally
+    /// The minimum number of available groups over all revisions, normally
     /// `desired - maxUnavailable`.
     pub floor: u64,
-    /// The *ceiling*: the most replicas over all revisions. It is normally `desired + maxSurge`.
+    /// The maximum number of replicas over all revisions, normally `desired + maxSurge`.
     pub ceiling: u64,
-    /// Replicas above the ceiling that may retire regardless of the other roles' progress.
+    /// Replicas above the `maxSurge` limit that may be removed without waiting for other roles.
     pub excess: u64,
 
-    /// Groups of the active revision.
+    /// The role's groups in the retiring revision: the old revision that this step scales down.
     pub retiring: ReplicaCounts,
-    /// Full size in the active revision.
+    /// The role's full size in the retiring revision, before it was scaled down.
     pub baseline: u64,
-    /// Committed serving groups of the active revision.
+    /// Serving groups of the retiring revision that are not about to be removed.
     pub retiring_serving: u64,
-    /// Committed groups of the inactive revisions, whether or not they serve.
+    /// Ready groups of the other old revisions that are not about to be removed.
     pub other_old_committed: u64,
-    /// Committed serving groups of the inactive revisions.
+    /// Serving groups of the other old revisions that are not about to be removed.
     pub other_old_serving: u64,
-    /// Groups of the target.
+    /// The role's groups in the new revision.
     pub target: ReplicaCounts,
-    /// Committed serving groups of the target.
+    /// Serving groups of the new revision that are not about to be removed.
     pub target_serving: u64,
 
     /// Replicas of all old revisions.
     pub old_replicas: u64,
-    /// Largest baseline among the old revisions that have replicas.
+    /// The role's largest full size among the old revisions that still have replicas.
     pub old_size: u64,
-    /// Ready groups of all revisions, whether or not they serve or are committed.
+    /// Ready groups of all revisions, including those about to be removed.
     pub total_ready: u64,
-    /// [Doubtful](super::LeaderOnlyReadyGroups) groups of the inactive revisions.
+    /// Unready groups with a Ready leader in the other old revisions.
     pub other_old_leader_only_ready: u64,
-    /// Serving groups of all revisions, whether or not they are committed.
+    /// Serving groups of all revisions, including those about to be removed.
     pub total_serving: u64,
 }
 
 impl RoleBounds {
-    /// Computes one row per role, for retiring the old revision at index `retiring`, if any.
+    /// Computes the limits of each role, for scaling down the old revision at index `retiring`, if
+    /// any.
     pub fn rows(rollout: &SliceRollout, retiring: Option<usize>) -> Vec<Self> {
         let mut rows = target_rows(rollout);
         for (index, revision) in rollout.old.iter().enumerate() {
@@ -58,34 +59,35 @@ impl RoleBounds {
         rows
     }
 
-    /// Returns the committed serving groups outside the active revision.
+    /// Counts the role's serving groups in all revisions except the one being scaled down.
     pub fn serving_elsewhere(&self) -> u64 {
         self.other_old_serving + self.target_serving
     }
 
-    /// Returns the committed groups outside the active revision, whether or not they serve.
+    /// Counts the role's committed groups (ready, and not about to be removed) in all revisions
+    /// except the one being scaled down.
     pub fn committed_elsewhere(&self) -> u64 {
         if self.role.desired == 0 {
-            // The target is about to lose its groups of this role.
+            // The role has no desired replicas, so its new groups will be removed and do not count.
             return self.other_old_committed;
         }
         self.other_old_committed + self.target.committed
     }
 
-    /// Returns the replicas of all revisions.
     pub fn total_replicas(&self) -> u64 {
         self.old_replicas + self.target.replicas
     }
 
-    /// Checks whether other roles must leave room for this one. That is the case if its new pods
-    /// are unschedulable, and it has either freed the room for them or has no ready new group,
-    /// without which the target cannot serve.
+    /// Checks whether other roles must leave capacity for this role's unschedulable new pods. They
+    /// must if this role has no ready new group, or has removed more old groups than it has
+    /// replaced.
     // Test: `surge_group_is_withdrawn_for_a_role_without_a_ready_new_group`.
     pub fn needs_capacity_from_other_roles(&self) -> bool {
         self.role.is_unschedulable && self.target.committed < self.freed().max(1)
     }
 
-    /// Returns how many groups of the target take the place of retired ones.
+    /// Returns how many new groups fit into the capacity that the role's removed old groups freed.
+    /// For an added role, returns its desired replicas.
     pub fn freed(&self) -> u64 {
         if self.old_size == 0 {
             return self.role.desired;
@@ -93,24 +95,26 @@ impl RoleBounds {
         self.size_in_place().saturating_sub(self.old_replicas)
     }
 
-    /// Returns the role's groups in a rollout *in place*, which needs no spare capacity.
+    /// Returns how many groups the role can run without additional capacity: the smaller of its old
+    /// and new size.
     pub fn size_in_place(&self) -> u64 {
         self.old_size.min(self.role.desired)
     }
 
-    /// Checks whether the role has no Ready leader in the active revision. In a revision that is
-    /// given up, every role counts as broken.
-    pub fn is_broken(&self, was_rolled_back: bool) -> bool {
+    /// Checks whether the role has no Ready leader in the old revision. Always true if that
+    /// revision was rolled back.
+    pub fn cannot_serve(&self, was_rolled_back: bool) -> bool {
         was_rolled_back || self.retiring.with_leader_only_ready().ready == 0
     }
 
-    /// Checks whether the role has groups above its ceiling and cannot schedule its new pods.
+    /// Checks whether the role exceeds `maxSurge` and its new pods are unschedulable.
     pub fn has_unschedulable_surge(&self) -> bool {
         self.role.is_unschedulable && self.total_replicas() > self.ceiling
     }
 }
 
-/// Builds one row per role with the groups of the target.
+/// Builds each role's [`RoleBounds`] from the new revision alone. The caller adds the old
+/// revisions.
 fn target_rows(rollout: &SliceRollout) -> Vec<RoleBounds> {
     let serving = zip(
         rollout.target_serving_of(|counts| counts.ready),
@@ -120,7 +124,8 @@ fn target_rows(rollout: &SliceRollout) -> Vec<RoleBounds> {
     for (role, (serving, committed_serving)) in zip(&rollout.roles, serving) {
         let mut row = RoleBounds {
             role: *role,
-            // Based on the desired size, so that old groups keep serving during a scale-up.
+            // Use the desired size rather than the old one, so that old groups keep serving during
+            // a scale-up.
             // Test: `scale_up_keeps_old_groups_until_the_floor_of_the_new_size_is_met`.
             floor: role.desired.saturating_sub(role.max_unavailable),
             target: role.target,
@@ -136,7 +141,7 @@ fn target_rows(rollout: &SliceRollout) -> Vec<RoleBounds> {
     rows
 }
 
-/// Adds the groups of one old revision to the sums.
+/// Adds the groups of one old revision to each role's totals.
 fn add_old_revision(rows: &mut [RoleBounds], revision: &[ReplicaCounts], is_retiring: bool) {
     let has_replicas = revision.iter().any(|counts| counts.replicas > 0);
     let serving = zip(
@@ -153,7 +158,7 @@ fn add_old_revision(rows: &mut [RoleBounds], revision: &[ReplicaCounts], is_reti
             row.old_replicas += counts.replicas;
             row.old_size = row.old_size.max(counts.baseline());
         }
-        // The availability of a removed role does not matter.
+        // A removed role has no minimum availability, so skip its ready groups.
         if row.role.desired == 0 {
             continue;
         }
@@ -167,7 +172,8 @@ fn add_old_revision(rows: &mut [RoleBounds], revision: &[ReplicaCounts], is_reti
     }
 }
 
-/// Sets the ceilings, and the excess above them.
+/// Sets each role's `ceiling` (maximum replicas over all revisions), and its `excess` replicas
+/// above that.
 ///
 /// A role that shrinks from 8 to 4 groups already occupies the capacity for 8, so its ceiling is
 /// `8 + maxSurge`. The ceiling is `4 + maxSurge` only if that capacity must be freed during the
@@ -180,8 +186,8 @@ fn set_ceilings(rows: &mut [RoleBounds], policy: ScaleDownPolicy) {
         let size = if is_immediate {
             row.role.desired
         } else if some_role_grows && row.role.max_surge == 0 {
-            // Without surge the cluster may be full, and then the role that grows needs the
-            // capacity of the role that shrinks.
+            // `maxSurge: 0` suggests a full cluster. Limit a shrinking role to its new size,
+            // because a growing role may need its capacity.
             row.role.desired
         } else {
             row.baseline.max(row.role.desired)

@@ -1,4 +1,4 @@
-//! Shrinks the target while a rollout runs, or defers that until it ends.
+//! Applies a scale-down to the new revision during a rollout, or defers it until the rollout ends.
 
 use std::iter::zip;
 
@@ -11,8 +11,8 @@ use super::{retire, scale_up};
 
 /// Returns the desired replicas of an externally scaled role under the `Deferred` policy.
 ///
-/// The autoscaler counts old and new groups together, so its scale-down does not apply to the
-/// target until the role has no old replicas.
+/// The autoscaler counts old and new groups together. So the new revision does not shrink until the
+/// role has no old replicas.
 // Test: `only_the_immediate_policy_applies_a_scale_down_by_an_autoscaler`.
 pub fn deferred_replicas(desired: u64, target_replicas: u64, old_replicas: u64) -> u64 {
     if old_replicas > 0 {
@@ -22,8 +22,8 @@ pub fn deferred_replicas(desired: u64, target_replicas: u64, old_replicas: u64) 
     }
 }
 
-/// Returns the target's counts as close to `goal` as availability allows. Returns `None` if the
-/// goal is to change nothing, or if no scale-down is safe.
+/// Returns the new revision's replicas, scaled down as close to `goal` as availability allows.
+/// Returns `None` if they already equal `goal`, or if no scale-down is safe.
 // Test: `target_shrinks_only_while_its_remaining_groups_are_known_to_serve`.
 pub(super) fn towards(
     rollout: &SliceRollout,
@@ -44,7 +44,8 @@ pub(super) fn towards(
     Some(counts)
 }
 
-/// Returns the size to which `policy` reduces a role of the target that exceeds its desired size.
+/// Returns a role's replicas in the new revision after a requested scale-down. Under `Deferred`,
+/// they stay unchanged.
 pub(super) fn scaled_down(policy: ScaleDownPolicy, row: &RoleBounds) -> u64 {
     let desired = row.role.desired;
     if policy == ScaleDownPolicy::Deferred || row.target.replicas <= desired {
@@ -53,17 +54,18 @@ pub(super) fn scaled_down(policy: ScaleDownPolicy, row: &RoleBounds) -> u64 {
     if row.old_replicas == 0 {
         return desired;
     }
-    // Surplus new groups can replace old ones, so only those above the ceiling are removed.
+    // Remove only the new groups that exceed `maxSurge`. The others can still replace old groups.
     // Test: `target_keeps_its_groups_within_max_surge_or_while_scale_downs_are_deferred`.
     let headroom = (desired + row.role.max_surge).saturating_sub(row.old_replicas);
     keep_started_groups(row, headroom)
 }
 
-/// Returns the size to which a role of the target shrinks, to free room for a role that is [owed
-/// room](RoleBounds::needs_capacity_from_other_roles).
+/// Returns the replicas to which a role of the new revision shrinks, to free capacity for another
+/// role's unschedulable pods.
 ///
-/// Groups that are pending occupy nothing. They stay, so that a node autoscaler sees them.
-// Test: `surge_group_gives_back_the_room_that_another_role_freed`.
+/// If the role's extra groups are only Pending, they stay: they occupy nothing, and a node
+/// autoscaler should see them.
+// Test: `surge_group_releases_the_capacity_that_another_role_freed`.
 pub(super) fn withdrawn(bounds: &Bounds, row: &RoleBounds) -> u64 {
     match scale_up::growth_limit(bounds, row) {
         Some(_) if row.role.is_in_other_pool => row.target.replicas,
@@ -74,8 +76,8 @@ pub(super) fn withdrawn(bounds: &Bounds, row: &RoleBounds) -> u64 {
     }
 }
 
-/// Raises `goal` to the desired replicas, so that groups that are starting and will be needed later
-/// are kept. If no pod is bound to a node yet, one group is enough.
+/// Raises `goal` to the desired replicas, to keep starting groups that will be needed later. If no
+/// pod is bound to a node yet, keeps only one group.
 // Test: `immediate_policy_retires_before_it_shrinks_the_target`.
 fn keep_started_groups(row: &RoleBounds, goal: u64) -> u64 {
     let desired = row.role.desired;

@@ -1,4 +1,4 @@
-//! Scales up the target as far as `maxSurge` allows.
+//! Scales up the new revision as far as `maxSurge` allows.
 
 use std::iter::zip;
 
@@ -8,14 +8,14 @@ use super::bounds::Bounds;
 use super::role_bounds::RoleBounds;
 use super::window::Window;
 
-/// Returns the next replicas of the target, never fewer than it has.
+/// Returns each role's next replicas in the new revision, never fewer than it has.
 ///
-/// The window keeps every role close to the one that can grow least, so that no role takes capacity
-/// for groups that the others cannot match. Only [`immediate_replicas`] are exempt.
+/// Every role stays in proportion with the role that can grow least, because groups without
+/// partners in the other roles waste capacity. Only [`immediate_replicas`] are exempt.
 ///
-/// For example, prefill and decode have 8 and 4 groups and `maxSurge: 2`, so their ceilings are 10
-/// and 6. Next to 6 and 2 old groups, there is room for 4 new ones of each. But prefill is then at
-/// 2/4 of its size, so decode may reach only 3/4. The result is 4 and 3.
+/// For example, prefill and decode have 8 and 4 groups and `maxSurge: 2`. Next to 6 and 2 old
+/// groups, each may have 4 new groups. But prefill is then at 2/4 of its size, so decode may reach
+/// only 3/4. The result is 4 and 3.
 // Test: `immediate_scale_up_ignores_the_window_only_for_the_missing_groups`.
 pub(super) fn next_replicas(bounds: &Bounds, limits: &[u64]) -> Vec<u64> {
     let roles =
@@ -26,7 +26,8 @@ pub(super) fn next_replicas(bounds: &Bounds, limits: &[u64]) -> Vec<u64> {
         .collect()
 }
 
-/// Returns the most replicas that `window` allows a role of the target.
+/// Returns the most new replicas that a role may have without getting too far ahead of the other
+/// roles.
 pub(super) fn highest_in_window(bounds: &Bounds, window: Option<Window>, row: &RoleBounds) -> u64 {
     let max_progress = window.map_or(0, |window| window.max_progress(needed_replicas(row)));
     max_progress
@@ -34,53 +35,55 @@ pub(super) fn highest_in_window(bounds: &Bounds, window: Option<Window>, row: &R
         .max(row.target.replicas)
 }
 
-/// Returns the replicas that the ceiling and the limit on starting groups allow each role.
+/// Returns the most new replicas that each role may have, given `maxSurge` and the limit on groups
+/// that start at once.
 pub(super) fn limits(bounds: &Bounds) -> Vec<u64> {
     let largest = bounds.rows.iter().map(size).max().unwrap_or_default();
     let limit = |row| allowed_replicas(bounds, row, largest);
     bounds.rows.iter().map(limit).collect()
 }
 
-/// Returns the size that the target needs to replace the active revision.
+/// Returns how many new groups a role needs to replace the old revision that is being scaled down.
 ///
-/// If the inactive revisions cover a role, it still gets one group, because the target cannot serve
-/// without it.
+/// Unless the role is scaled to 0, the result is at least 1, because the new revision needs every
+/// role to serve.
 // Test: `second_update_also_resizes_the_roles`.
 pub(super) fn needed_replicas(row: &RoleBounds) -> u64 {
     let desired = row.role.desired;
-    // The groups of inactive revisions keep serving for now, so they need no replacement yet.
-    // Test: `target_grows_only_to_replace_the_active_revision`.
+    // Groups of the other old revisions keep serving for now, so they need no replacement yet.
+    // Test: `target_grows_only_to_replace_the_retiring_revision`.
     let needed = desired.saturating_sub(row.other_old_serving);
     needed.max(desired.min(1)).max(row.target.replicas)
 }
 
-/// Returns the replicas that `scaleUpDuringRollout: Immediate` gives a role of the target at once,
-/// whatever is ready and however far the other roles are: those that no old revision provides.
+/// Returns the new replicas that `scaleUpDuringRollout: Immediate` gives a role at once: the
+/// desired replicas minus all old replicas. For example, 10 desired and 4 old give 6.
 ///
-/// Unready old groups count, so that a failure alone adds nothing. For example, with 4 old groups
-/// and 10 desired, the result is 6.
+/// Unready old groups count too, so that a failure alone adds no group.
 // Test: `unready_groups_of_all_old_revisions_count_towards_an_immediate_scale_up`.
 fn immediate_replicas(bounds: &Bounds, row: &RoleBounds) -> u64 {
     if bounds.scale_up_policy == ScaleUpPolicy::Deferred {
         return 0;
     }
     let missing = row.role.desired.saturating_sub(row.old_replicas);
-    // On a full cluster, the added groups must not take the room that another role needs to finish
-    // the rollout. Test: `immediate_scale_up_gives_back_the_room_that_another_role_freed`.
+    // On a full cluster, the added groups must not take the capacity that another role needs to
+    // finish the rollout.
+    // Test: `immediate_scale_up_releases_the_capacity_that_another_role_freed`.
     missing.min(growth_limit(bounds, row).unwrap_or(u64::MAX))
 }
 
-/// Returns the most replicas that a role of the target gets while another role is owed room, or
-/// `None` if no other is. Without this limit, withdrawn groups would come back at once.
-// Test: `surge_group_gives_back_the_room_that_another_role_freed`.
+/// Returns the most new replicas that a role may have while another role needs capacity, or `None`
+/// if no other role does. Without this limit, groups removed to free capacity would be recreated at
+/// once.
+// Test: `surge_group_releases_the_capacity_that_another_role_freed`.
 pub(super) fn growth_limit(bounds: &Bounds, row: &RoleBounds) -> Option<u64> {
     if bounds.roles_needing_capacity <= usize::from(row.needs_capacity_from_other_roles())
         || row.role.desired == 0
     {
         return None;
     }
-    // A role that may lose no group needs one surge group to advance. While the target does not
-    // serve, that group could replace no old one.
+    // With `maxUnavailable: 0`, a role needs one surge group to make progress. Allow it only once
+    // the new revision serves, because until then it could replace no old group.
     // Test: `role_that_may_lose_no_group_keeps_one_surge_group_while_the_target_serves`.
     let needed_surge = u64::from(row.role.max_unavailable == 0 && row.target_serving > 0);
     Some((row.freed() + needed_surge).max(1))
@@ -88,16 +91,17 @@ pub(super) fn growth_limit(bounds: &Bounds, row: &RoleBounds) -> Option<u64> {
 
 fn allowed_replicas(bounds: &Bounds, row: &RoleBounds, largest: u64) -> u64 {
     let role = row.role;
-    // Old replicas count as observed, not as they will be after this step's retirement, which may
-    // fail. Test: `single_role_retires_first_by_default`.
+    // Use the current old replicas, not those after this step's scale-down, because that write may
+    // fail.
+    // Test: `single_role_retires_first_by_default`.
     let below_ceiling = row.ceiling.saturating_sub(row.old_replicas);
     let starting = max_starting(size(row), role.max_surge + role.max_unavailable, largest);
     let paced = if row.old_replicas > 0 {
-        // Growth stays close to the ready groups, so a broken revision stalls after a few groups.
+        // Allow only a few unready new groups, so that the rollout of a bad revision stalls early.
         // Test: `only_an_immediate_scale_up_adds_groups_while_new_ones_are_unready`.
         row.target.committed + starting
     } else {
-        // The role is new or already retired, so only the window paces it.
+        // The role has no old replicas, so do not limit how many of its groups start at once.
         // Test: `added_role_starts_at_full_size`.
         below_ceiling
     };

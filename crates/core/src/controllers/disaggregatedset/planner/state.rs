@@ -9,11 +9,11 @@ use lws_api::disaggregatedset::{ScaleDownPolicy, ScaleUpPolicy};
 
 use crate::model::serving::revision_serves;
 
-/// One slice in a rollout.
+/// The replica counts and limits of one slice during a rollout.
 ///
 /// The *target* is the revision of the current spec, and all others are *old*. A rollout grows the
-/// target and *retires* (scales down) the old revisions, which grow only while it is
-/// [stopped](super::RunningSlice).
+/// target and *retires* (scales down) the old revisions. An old revision can grow again only while
+/// the rollout is [stopped](super::RunningSlice).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SliceRollout {
     /// The policy for a scale-down that is requested during the rollout.
@@ -23,46 +23,51 @@ pub struct SliceRollout {
     /// The roles of the spec and the removed roles that old revisions still have. Each sub-role
     /// counts as a role.
     pub roles: Vec<RoleState>,
-    /// The old revisions, newest first. A role that a revision lacks has counts of 0.
+    /// The group counts of each old revision per role, newest revision first. A missing role has
+    /// counts of 0.
     pub old: Vec<Vec<ReplicaCounts>>,
-    /// The children of old revisions that have sub-roles.
+    /// The old LeaderWorkerSets whose groups are divided among sub-roles.
     pub shared_children: Vec<SharedChild>,
-    /// The number of old revisions that are [given up](crate::model::was_rolled_back), which come
-    /// first.
+    /// How many old revisions the user has [rolled back](crate::model::was_rolled_back) from. They
+    /// are the first entries of `old`.
     pub rolled_back: usize,
-    /// The position of an old revision that has room which the target lacks, and a role that
-    /// cannot serve. No group of that role [may be serving](LeaderOnlyReadyGroups).
+    /// The index of an old revision whose capacity the new revision needs and may take. One of its
+    /// roles cannot serve, and has no Ready leader.
     pub reclaimable: Option<usize>,
-    /// A group of the target has all the capacity that it needs, but is not committed yet.
+    /// Whether a new group is scheduled but not yet available, for example because it is loading
+    /// its model.
     pub has_loading_group: bool,
-    /// A pod of any revision is about to exit, and so to free capacity.
+    /// Whether a pod of any revision is terminating, and so will soon free capacity.
     pub has_exiting_pod: bool,
-    /// A group of the target has waited in a queue, such as Kueue's, for at least 60 seconds.
+    /// Whether a new group has waited in a queue, such as Kueue's, for at least 60 seconds.
     pub has_queued_group: bool,
-    /// A role of the target is *untried*: none of its groups has nodes, or has waited 60 seconds
-    /// for them.
+    /// Whether a role of the new revision has no scheduled group yet, and has waited less than 60
+    /// seconds.
     pub has_role_awaiting_scheduler: bool,
-    /// An old role has no ready group, but a [newly unready](crate::model::recovery) one.
+    /// Whether an old role has [only just](crate::model::recovery) lost its last ready group, and
+    /// may still recover.
     pub has_newly_unready_group: bool,
 }
 
 impl SliceRollout {
-    /// Checks whether a role of the target [is unschedulable](RoleState::is_unschedulable).
+    /// Checks whether any role has new pods that [are unschedulable](RoleState::is_unschedulable).
     pub(super) fn is_unschedulable(&self) -> bool {
         self.roles.iter().any(|role| role.is_unschedulable)
     }
 
-    /// Checks whether the target is unschedulable, or waits in a queue that may be full.
+    /// Checks whether new groups are unschedulable, or wait in a queue that may be full.
     pub(super) fn lacks_capacity(&self) -> bool {
         self.is_unschedulable() || self.has_queued_group
     }
 
-    /// Checks whether every role of the target has a committed group.
+    /// Checks whether the new revision can serve: every role has an available group that is not
+    /// about to be removed.
     pub(crate) fn target_serves(&self) -> bool {
         self.target_serving().iter().any(|groups| *groups > 0)
     }
 
-    /// Checks whether an old revision has a committed group of every role.
+    /// Checks whether some old revision can serve: every role has a ready group that is not about
+    /// to be removed.
     pub(crate) fn old_revision_serves(&self) -> bool {
         self.old
             .iter()
@@ -70,11 +75,10 @@ impl SliceRollout {
             .any(|groups| groups > 0)
     }
 
-    /// Checks whether the rollout cannot advance by waiting, unless the cluster grows: no group is
-    /// loading, no pod is exiting, and every write has been observed. Before a write is observed, a
-    /// role may seem to have fewer groups than it has.
-    // Tests:
-    // `only_old_group_makes_room_for_several_smaller_ones_if_the_limits_let_it_go`, `surge_group_gives_back_the_room_that_another_role_freed`.
+    /// Checks whether waiting cannot advance the rollout: no new group is starting on its nodes, no
+    /// pod is terminating, and every replica change has been observed.
+    // Tests: `only_old_group_is_retired_for_several_smaller_ones_if_the_limits_allow_it`,
+    // `surge_group_releases_the_capacity_that_another_role_freed`.
     pub(super) fn is_at_standstill(&self) -> bool {
         let targets = self.roles.iter().map(|role| &role.target);
         let mut counts = self.old.iter().flatten().chain(targets);
@@ -83,12 +87,14 @@ impl SliceRollout {
             && !counts.any(|counts| counts.has_unobserved_write())
     }
 
-    /// Returns the committed groups of the target that [serve](ReplicaCounts::serving).
+    /// Returns each role's available groups in the new revision, or all zeros if a required role
+    /// has none.
     pub(crate) fn target_serving(&self) -> Vec<u64> {
         self.target_serving_of(|counts| counts.committed)
     }
 
-    /// Returns those of the target's groups, as selected by `count`, that serve.
+    /// Returns `count` for each role of the new revision, or all zeros if it is 0 for a required
+    /// role.
     pub(super) fn target_serving_of(&self, count: fn(&ReplicaCounts) -> u64) -> Vec<u64> {
         serving(
             self.roles.iter().map(|role| role.desired > 0).collect(),
@@ -96,7 +102,8 @@ impl SliceRollout {
         )
     }
 
-    /// Lists the old revisions that have replicas, in retirement order.
+    /// Lists the indexes of the old revisions that have replicas, in the order in which to scale
+    /// them down.
     ///
     /// Revisions without a ready group come first, because removing them costs no availability.
     /// Then newer ones precede older ones, which keeps the longest-running revision for a rollback.
@@ -109,7 +116,6 @@ impl SliceRollout {
         old.into_iter().map(|(index, _)| index).collect()
     }
 
-    /// Checks whether any old revision has replicas.
     pub(super) fn has_old_replicas(&self) -> bool {
         self.old.iter().flatten().any(|counts| counts.replicas > 0)
     }
@@ -124,7 +130,7 @@ impl SliceRollout {
     }
 }
 
-/// The desired size, the limits and the target's groups of one role in one slice.
+/// The desired size, rollout limits and new groups of one role in one slice.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RoleState {
     /// Desired replicas; 0 for a role that was removed from the spec.
@@ -133,16 +139,18 @@ pub struct RoleState {
     pub max_surge: u64,
     /// `maxUnavailable`, in groups.
     pub max_unavailable: u64,
-    /// A pod of the target has been unschedulable or over quota for at least 60 seconds.
+    /// Whether a new pod has been unschedulable or over quota for at least 60 seconds.
     pub is_unschedulable: bool,
-    /// Every pod of the target exists and none is bound to a node, so removing groups discards no
+    /// Whether all new pods exist and none is bound to a node, so that removing groups discards no
     /// startup progress.
     pub is_unscheduled: bool,
-    /// A group of the target occupies capacity although it lacks pods or nodes.
+    /// Whether a new group is partially scheduled, and so occupies capacity without being able to
+    /// start.
     pub holds_unused_capacity: bool,
-    /// No role of the target that lacks room could use the nodes or the quota of this one.
+    /// True if shrinking this role would not help any unschedulable role, because they use
+    /// different nodes and no quota is exceeded.
     pub is_in_other_pool: bool,
-    /// Groups of the target. Its full size is `desired`, whatever `initial` records.
+    /// The role's groups in the new revision. Its full size is `desired`, not `target.initial`.
     pub target: ReplicaCounts,
 }
 
@@ -152,14 +160,14 @@ impl RoleState {
         self.desired > 0 && self.desired <= self.max_unavailable
     }
 
-    /// Checks whether the role may lose all groups of its `old_size`, at least if the cluster is
-    /// full. That includes a role that grows from one group.
+    /// Checks whether `maxUnavailable` lets the role lose all its old groups on a full cluster.
+    /// That includes a role that grows from a single group, unless `maxUnavailable` is 0.
     pub(crate) fn may_stop(self, old_size: u64) -> bool {
         self.may_lose_all_groups()
             || (old_size == 1 && self.desired > 1 && self.max_unavailable > 0)
     }
 
-    /// Checks whether some groups of the target are not committed yet.
+    /// Checks whether some of the role's new groups are not yet available.
     pub(crate) fn is_starting(self) -> bool {
         self.target.committed < self.target.replicas
     }
@@ -168,32 +176,37 @@ impl RoleState {
 /// The groups of one role in one revision.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ReplicaCounts {
-    /// The `initial-replicas` annotation: the desired size when the revision was last the target.
+    /// The `initial-replicas` annotation: the desired size when this revision last matched the
+    /// spec.
     pub initial: u64,
     /// The child's `spec.replicas`.
     pub replicas: u64,
     /// Ready groups, including those that are about to be removed.
     pub ready: u64,
-    /// Ready groups that no scale-down or deletion in flight can remove. Only these *committed*
-    /// groups justify a retirement. Groups of the target count only after `minReadySeconds`.
+    /// Ready groups that no pending scale-down or deletion can remove. A rollout relies only on
+    /// these when it removes other groups. New groups count only after `minReadySeconds`.
     pub committed: u64,
     /// Replicas that are missing, unready or terminating.
     pub unready: u64,
-    /// The *unready tail*: unready groups that a scale-down removes before it reaches a ready one.
-    /// A StatefulSet removes its highest ordinals first, whether or not they are ready.
+    /// The number of unready groups that a scale-down removes before it reaches a ready one. A
+    /// StatefulSet removes its highest ordinals first, whether or not they are ready.
     pub unready_tail: u64,
-    /// The unready groups that may be serving. The target has none.
+    /// The unready groups with a Ready leader, which may still answer requests. Counted only for
+    /// old revisions.
     pub leader_only_ready: LeaderOnlyReadyGroups,
 }
 
-/// The *doubtful* groups of a role are unready, but their leader is Ready and so gets requests. An
-/// unready sidecar of a worker, for example, does not keep them from answering. The floor protects
-/// such a group like a ready one, but it does not justify the retirement of a ready one.
+/// The unready groups of a role whose leader is Ready. They may still answer requests, for example
+/// if only a worker's sidecar is unready.
+///
+/// `maxUnavailable` protects them like ready groups, but a rollout never relies on them to remove a
+/// ready group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LeaderOnlyReadyGroups {
-    /// Their number.
+    /// The number of unready groups with a Ready leader.
     pub count: u64,
-    /// If there are any, the groups that a scale-down removes before it reaches a Ready leader.
+    /// How many groups a scale-down removes before it reaches a Ready leader. Unused if `count` is
+    /// 0.
     pub tail: u64,
 }
 
@@ -209,7 +222,7 @@ impl ReplicaCounts {
         }
     }
 
-    /// Returns the counts as they would be if the doubtful groups were ready.
+    /// Returns the counts as if every group with a Ready leader were ready.
     pub(super) fn with_leader_only_ready(self) -> Self {
         let LeaderOnlyReadyGroups { count, tail } = self.leader_only_ready;
         if count == 0 {
@@ -224,17 +237,16 @@ impl ReplicaCounts {
         }
     }
 
-    /// Returns the *baseline* of an old role: its full size, against which the progress of the
-    /// retirement is measured.
+    /// Returns the full size of an old role, against which the progress of its scale-down is
+    /// measured.
     pub fn baseline(self) -> u64 {
         self.initial.max(self.replicas)
     }
 
-    /// Returns an old revision's groups, as selected by `count`, or none unless the revision
-    /// serves.
+    /// Returns `count` for each role of an old revision, or all zeros if the revision cannot serve.
     ///
-    /// A request needs every role of one revision. A revision *requires* the roles whose full size
-    /// is above 0, and *serves* only while each of these has a ready group.
+    /// A request needs every role of one revision. So a revision serves only if `count` is above 0
+    /// for every role whose full size is above 0.
     pub(crate) fn serving(revision: &[Self], count: fn(&Self) -> u64) -> Vec<u64> {
         serving(
             revision
@@ -250,14 +262,15 @@ impl ReplicaCounts {
         self.replicas.saturating_sub(replicas + self.unready_tail)
     }
 
-    /// Checks whether some ready groups are not committed, which happens until the workload
-    /// controller has observed the last change of replicas.
+    /// Checks whether the StatefulSet or Deployment has yet to observe the last replica change.
+    /// Until it has, ready groups are missing from `committed`.
     pub(super) fn has_unobserved_write(self) -> bool {
         self.committed + self.unready < self.replicas
     }
 }
 
-/// Returns `groups` if the revision requires a role and serves, and zeros otherwise.
+/// Returns `groups` if at least one role is required and every required role has a group. Returns
+/// zeros otherwise.
 fn serving(required: Vec<bool>, mut groups: Vec<u64>) -> Vec<u64> {
     let has_group = groups.iter().map(|count| *count > 0);
     if !required.contains(&true) || !revision_serves(zip(required, has_group)) {
@@ -266,41 +279,42 @@ fn serving(required: Vec<bool>, mut groups: Vec<u64>) -> Vec<u64> {
     groups
 }
 
-/// An old child whose groups are divided among sub-roles.
+/// An old LeaderWorkerSet whose groups are divided among sub-roles.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SharedChild {
-    /// Position of its revision in [`SliceRollout::old`].
+    /// The index of the LeaderWorkerSet's revision in [`SliceRollout::old`].
     pub revision: usize,
-    /// Every sub-role of its role, including those that only other revisions have.
+    /// All sub-roles of the role, including those that only other revisions have.
     pub sub_roles: Vec<SharedSubRole>,
-    /// The positions of its ready groups that are not about to be removed. A scale-down to n
-    /// replicas keeps those below n.
+    /// The positions of the ready groups that are not about to be removed. A scale-down to n
+    /// replicas keeps the positions below n.
     pub remaining_ready_positions: Vec<u64>,
 }
 
 /// One sub-role of a [`SharedChild`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SharedSubRole {
-    /// Position in [`SliceRollout::roles`].
+    /// The sub-role's index in [`SliceRollout::roles`].
     pub role: usize,
-    /// Its groups in the child.
+    /// The sub-role's groups in the LeaderWorkerSet.
     pub groups: SubRoleGroups,
 }
 
 /// The groups of one sub-role in one child.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SubRoleGroups {
-    /// Its part of the child's replicas.
+    /// The sub-role's part of `spec.replicas`.
     pub replicas: u64,
-    /// Its ready groups that are not about to be removed.
+    /// The sub-role's ready groups that are not about to be removed.
     pub remaining_ready: u64,
-    /// Its unready groups that are known to be above the child's highest ready ordinal.
+    /// The sub-role's unready groups above the highest ready ordinal, which a scale-down removes
+    /// first.
     pub unready_tail: u64,
 }
 
 impl SubRoleGroups {
-    /// Returns the ready groups that the sub-role would be sure to keep at `replicas` if it had a
-    /// child of its own.
+    /// Returns how many ready groups the sub-role would keep after a scale-down to `replicas`, if
+    /// it had its own LeaderWorkerSet.
     pub fn ready_at(self, replicas: u64) -> u64 {
         let lost = self.replicas.saturating_sub(replicas + self.unready_tail);
         self.remaining_ready.saturating_sub(lost).min(replicas)
@@ -309,38 +323,38 @@ impl SubRoleGroups {
 
 /// The next replica counts of a slice.
 ///
-/// A step retires at most one old revision, the *active* one. The other old revisions are
-/// *inactive*.
+/// A step scales down at most one old revision, the *retiring* revision.
 ///
-/// A retirement never relies on groups that the same step creates, and growth never relies on
-/// capacity that the same step frees. The two can therefore be written separately, and a crash
-/// between them breaks neither limit.
+/// The scale-down never relies on groups that the same step creates, and the scale-up never relies
+/// on capacity that it frees. So a crash between the two writes exceeds neither `maxSurge` nor
+/// `maxUnavailable`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicaStep {
-    /// The limit that the step may exceed, if any.
+    /// The kind of step, which determines the limits that it may exceed.
     pub kind: StepKind,
-    /// Position of the active revision in [`SliceRollout::old`]; `None` once all are retired.
+    /// The index in [`SliceRollout::old`] of the revision to scale down; `None` once no old
+    /// replicas remain.
     pub retiring: Option<usize>,
-    /// Replicas of the active revision per role. Not meaningful if `retiring` is `None`.
+    /// Each role's next replicas in the revision at `retiring`. Unused if that is `None`.
     pub old: Vec<u64>,
-    /// Replicas of the target per role.
+    /// Each role's next replicas in the new revision.
     pub target: Vec<u64>,
 }
 
-/// The kind of a step. `attempts.rs` has its exact limits.
+/// The kind of a rollout step. `attempts.rs` lists the limits that each kind may exceed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StepKind {
     /// Stays within `maxSurge` and `maxUnavailable`, and keeps the roles in proportion.
     Ordinary,
-    /// Retires one group ahead of the other roles, which avoids a [`Self::Bootstrap`] step.
+    /// Removes one old group of a role ahead of the other roles, to avoid exceeding `maxSurge`.
     Unblock,
-    /// Adds one group above `maxSurge`, because no old group can be retired safely.
+    /// Adds one group above `maxSurge`, because no old group can be removed safely.
     Bootstrap,
-    /// Retires old groups or withdraws added ones, because new pods find no room. The floor of a
-    /// growing role is based on its old size, and there can be an [outage](super::Outage).
+    /// Removes old groups or additional new groups, because new pods lack capacity. This can cause
+    /// an [outage](super::Outage).
     ReleaseCapacity,
-    /// Retires one group beyond `maxUnavailable`, because new pods cannot be scheduled.
+    /// Exceeds `maxUnavailable` by one group, because new pods cannot be scheduled.
     Fallback,
-    /// Scales the target to its full size once no old replicas remain.
+    /// Scales the new revision to its full size once no old replicas remain.
     GrowOnly,
 }

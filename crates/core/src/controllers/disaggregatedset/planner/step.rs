@@ -1,4 +1,4 @@
-//! The changes that the [attempts](super::attempts) propose, within the bounds that they are given.
+//! Computes the replica counts that each [kind of rollout step](super::attempts) proposes.
 
 use std::iter::zip;
 
@@ -7,33 +7,37 @@ use super::role_bounds::RoleBounds;
 use super::state::{ReplicaCounts, SliceRollout};
 use super::{retire, scale_down, scale_up};
 
-/// The next replicas of the active revision, and those of the target.
+/// Each role's next replicas in the old revision, and in the new revision.
 pub(super) type Proposal = (Vec<u64>, Vec<u64>);
 
-/// Retires the broken roles of the revision that [gives way](SliceRollout::reclaimable). Its other
-/// roles stay, because a router may use them alone, as llm-d does with decode groups.
-// Test: `only_the_roles_without_a_ready_leader_give_way`.
-pub(super) fn retire_broken_roles(rollout: &SliceRollout, bounds: &Bounds) -> Option<Proposal> {
+/// Scales to 0 the old roles that cannot serve, in the revision whose [capacity is
+/// needed](SliceRollout::reclaimable). The other roles stay, because a router may use them alone,
+/// as llm-d does with decode groups.
+// Test: `only_the_roles_without_a_ready_leader_release_their_capacity`.
+pub(super) fn retire_non_serving_roles(
+    rollout: &SliceRollout,
+    bounds: &Bounds,
+) -> Option<Proposal> {
     let serving = ReplicaCounts::serving(rollout.old.get(bounds.retiring?)?, |counts| counts.ready);
     if bounds.retiring != rollout.reclaimable || serving.iter().any(|groups| *groups > 0) {
         return None;
     }
     let mut old = bounds.retiring_replicas();
     for (row, count) in zip(&bounds.rows, &mut old) {
-        if row.is_broken(bounds.was_rolled_back) {
+        if row.cannot_serve(bounds.was_rolled_back) {
             *count = 0;
         }
     }
     Some((old, bounds.target_replicas()))
 }
 
-/// Grows the target to its full size.
+/// Scales every role of the new revision up to its desired replicas.
 pub(super) fn grow_to_full_size(_: &SliceRollout, bounds: &Bounds) -> Option<Proposal> {
     let full_size = |row: &RoleBounds| row.role.desired.max(row.target.replicas);
     Some((Vec::new(), bounds.rows.iter().map(full_size).collect()))
 }
 
-/// Proposes the [`ordinary`] step, unless it shrinks the target.
+/// Proposes the [`ordinary`] step, unless it would shrink the new revision.
 pub(super) fn retire_and_grow(rollout: &SliceRollout, bounds: &Bounds) -> Option<Proposal> {
     let (old, target) = ordinary(rollout, bounds)?;
     if zip(&bounds.rows, &target).any(|(row, count)| *count < row.target.replicas) {
@@ -42,12 +46,13 @@ pub(super) fn retire_and_grow(rollout: &SliceRollout, bounds: &Bounds) -> Option
     Some((old, target))
 }
 
-/// Retires down to the floors and grows up to the ceilings. Both are computed from the current
-/// counts, so neither relies on the other.
+/// Scales the old revision down as far as `maxUnavailable` allows, and the new revision up as far
+/// as `maxSurge` allows. Both use the current counts, so neither relies on the other.
 pub(super) fn ordinary(rollout: &SliceRollout, bounds: &Bounds) -> Option<Proposal> {
     let old = retire::next_replicas(rollout, bounds);
     let mut target = scale_up::next_replicas(bounds, &scale_up::limits(bounds));
-    // A retirement relies on the target's ready groups, so the target shrinks only without one.
+    // Shrink the new revision only if the old one stays unchanged, because the old revision's
+    // scale-down relies on the new ready groups.
     // Test: `immediate_policy_retires_before_it_shrinks_the_target`.
     let goal = |row: &RoleBounds| scale_down::scaled_down(rollout.policy, row);
     if old == bounds.retiring_replicas()
@@ -62,10 +67,12 @@ pub(super) fn ordinary(rollout: &SliceRollout, bounds: &Bounds) -> Option<Propos
     Some((old, target))
 }
 
-/// Retires one group of a role that would otherwise need a [`bootstrap`] step.
+/// Removes one old group of a role that would otherwise have to exceed `maxSurge` in a
+/// [`bootstrap`] step.
 pub(super) fn unblock(rollout: &SliceRollout, bounds: &Bounds) -> Option<Proposal> {
     let (_, grown) = bootstrap(rollout, bounds)?;
-    // The revision stops serving with the last group of a role, which the limits must allow.
+    // Keep a role's last old group unless an outage is allowed, because the old revision cannot
+    // serve without it.
     // Test: `unblock_retires_the_last_old_group_of_a_role_only_if_an_outage_is_allowed`.
     let kept = if bounds.allows_outage { 0 } else { 1 };
     let eligible = zip(&bounds.rows, grown)
@@ -73,15 +80,12 @@ pub(super) fn unblock(rollout: &SliceRollout, bounds: &Bounds) -> Option<Proposa
     retire_one(bounds, eligible)
 }
 
-/// Adds one group above `maxSurge` to the roles for which waiting would not help.
+/// Adds one group above `maxSurge` to each deadlocked role. A role is deadlocked if it needs a
+/// ready new group to scale down, but must scale down to add one.
 ///
-/// This breaks the deadlock in which a retirement needs a new ready group and growth needs a
-/// retirement. It removes nothing, and a role gets no further such group until the whole target is
-/// ready.
-///
-/// For example, a role of 4 groups with `maxUnavailable: 1` has 3 old groups and 1 new one, which
-/// is its ceiling. Old group 0 is broken, so it is also at its floor of 3, and a scale-down would
-/// remove the ready group 2. A second new group lets the retirement continue.
+/// For example, a role of 4 groups with `maxSurge: 0` and `maxUnavailable: 1` has 3 old groups and
+/// 1 new one. Old group 0 is unready, but a scale-down would remove the ready group 2 and leave
+/// only 2 ready groups. A second new group lets the rollout continue.
 // Test: `broken_old_group_does_not_block_a_ready_target`.
 pub(super) fn bootstrap(rollout: &SliceRollout, bounds: &Bounds) -> Option<Proposal> {
     let is_target_ready = bounds
@@ -93,16 +97,17 @@ pub(super) fn bootstrap(rollout: &SliceRollout, bounds: &Bounds) -> Option<Propo
     let mut limits = scale_up::limits(bounds);
     for (row, limit) in zip(&bounds.rows, &mut limits) {
         if *limit > row.target.replicas {
-            // The role has room, and waits only for the others.
+            // This role can grow within `maxSurge`, so it needs no extra group.
             continue;
         }
         if awaits_capacity && row.role.may_lose_all_groups() {
-            // This role can be replaced in place, so it must not take the only room that suits
-            // another. Test: `groups_within_max_surge_get_their_room_first`.
+            // Give this role no extra group while capacity may be short. It can delete its old
+            // groups first, whereas another role may need the free nodes.
+            // Test: `groups_within_max_surge_get_capacity_first`.
             continue;
         }
-        // Without a first group of this role, the target can never serve. Any further group waits
-        // for those that are starting, because they may yet allow a retirement.
+        // Always allow a role's first new group, which the new revision needs to serve. Allow more
+        // only once all new groups are ready, because starting groups may still end the deadlock.
         // Tests: `bootstrap_protects_the_last_ready_group`,
         // `broken_old_group_does_not_block_a_ready_target`.
         if row.target.replicas == 0 || is_target_ready {
@@ -113,29 +118,32 @@ pub(super) fn bootstrap(rollout: &SliceRollout, bounds: &Bounds) -> Option<Propo
     Some((bounds.retiring_replicas(), target))
 }
 
-/// Retires one old group of a role that has more ready groups than it would have in place.
+/// Removes one old group whose replacement is ready: the role has more ready groups than the
+/// smaller of its old and new size.
 // Test: `old_group_is_retired_once_its_replacement_is_ready`.
 pub(super) fn retire_replaced_group(_: &SliceRollout, bounds: &Bounds) -> Option<Proposal> {
-    // The revision stops serving with the last group of a role, so that group stays.
+    // Keep a role's last old group, because the old revision cannot serve without it.
     // Test: `last_old_group_of_a_role_is_not_retired_ahead_of_the_other_roles`.
     let is_eligible =
         |row: &RoleBounds| row.total_ready > row.size_in_place() && row.retiring.replicas > 1;
     retire_one(bounds, bounds.rows.iter().map(is_eligible))
 }
 
-/// Removes new groups that have taken the room of another role.
+/// Removes new groups that occupy capacity that another role needs.
 pub(super) fn withdraw(rollout: &SliceRollout, bounds: &Bounds) -> Option<Proposal> {
     let target = scale_down::towards(rollout, bounds, |row| scale_down::withdrawn(bounds, row))?;
     Some((bounds.retiring_replicas(), target))
 }
 
-/// Retires down to the floors.
+/// Scales the old revision down to each role's minimum availability, without growing the new
+/// revision.
 pub(super) fn retire_to_floors(rollout: &SliceRollout, bounds: &Bounds) -> Option<Proposal> {
     let old = retire::next_replicas(rollout, bounds);
     Some((old, bounds.target_replicas()))
 }
 
-/// Retires down to the floors, if that frees capacity for unschedulable groups above `maxSurge`.
+/// Scales the old revision down, but only if that shrinks a role that has unschedulable groups
+/// above `maxSurge`.
 // Test: `fallback_gives_up_no_group_that_the_limits_protect`.
 pub(super) fn retire_for_surge(rollout: &SliceRollout, bounds: &Bounds) -> Option<Proposal> {
     retire_to_floors(rollout, bounds).filter(|(old, _)| {
@@ -144,7 +152,7 @@ pub(super) fn retire_for_surge(rollout: &SliceRollout, bounds: &Bounds) -> Optio
     })
 }
 
-/// Retires one group of the first `eligible` role for which that is safe.
+/// Removes one old group of the first `eligible` role that can lose it within `maxUnavailable`.
 fn retire_one(bounds: &Bounds, eligible: impl Iterator<Item = bool>) -> Option<Proposal> {
     for (index, _) in eligible.enumerate().filter(|(_, is_eligible)| *is_eligible) {
         let mut old = bounds.retiring_replicas();

@@ -1,8 +1,8 @@
-//! Scales a slice whose rollout is stopped.
+//! Scales a slice whose rollout is stopped, for example by a pause or a missed deadline.
 //!
-//! No group is replaced, so the replicas change only as far as the desired size requires. Growth
-//! goes to a revision that serves, and a scale-down first removes the groups that do not serve. If
-//! no revision has all roles, `completion.rs` moves the missing ones to an old revision.
+//! No group is replaced. A scale-up goes to a revision that serves, and a scale-down first removes
+//! the groups that do not serve. If no revision has all roles, `completion.rs` gives the missing
+//! roles to an old revision.
 
 mod completion;
 mod running;
@@ -18,27 +18,29 @@ use super::state::ReplicaCounts;
 pub struct StoppedSize {
     /// `spec.replicas`.
     pub replicas: u64,
-    /// The [baseline](ReplicaCounts::baseline), from which the rollout continues.
+    /// The role's [full size](ReplicaCounts::baseline), from which the rollout continues when it
+    /// resumes.
     pub baseline: u64,
 }
 
 impl RunningSlice {
-    /// Returns the next sizes, indexed like [`Self::revisions`] and their roles.
+    /// Returns the next size of each role in each of [`Self::revisions`]; `None` where a revision
+    /// lacks the role.
     pub fn next_sizes(&self) -> Vec<Vec<Option<StoppedSize>>> {
         let serves: Vec<bool> = self.revisions.iter().map(|r| self.serves(r)).collect();
-        let is_settled = self.is_settled();
-        let growing = self.growing_revisions(&serves, is_settled);
+        let is_observed = self.is_observed();
+        let growing = self.growing_revisions(&serves, is_observed);
         let completion = Completion::find(self);
         let mut sizes: Vec<Vec<Option<StoppedSize>>> = vec![Vec::new(); self.revisions.len()];
         for (role, desired) in self.desired.iter().enumerate() {
             let current: Vec<u64> = self.counts(role).map(|counts| counts.replicas).collect();
             let next = match *desired {
-                Some(0) if is_settled => self
+                Some(0) if is_observed => self
                     .revisions
                     .iter()
                     .map(|it| self.kept_at_0(it, role))
                     .collect(),
-                Some(desired) if is_settled && self.is_scaled_down(role, desired) => {
+                Some(desired) if is_observed && self.is_scaled_down(role, desired) => {
                     self.shrunk(role, desired, &serves)
                 }
                 Some(_) | None => current.clone(),
@@ -47,7 +49,7 @@ impl RunningSlice {
                 Some(completion) if completion.adds(role) => completion.replicas(role),
                 Some(_) | None => self.grown(role, next, &growing, &serves),
             };
-            let is_final = is_settled && next == current;
+            let is_final = is_observed && next == current;
             for ((revision, sizes), replicas) in zip(zip(&self.revisions, &mut sizes), next) {
                 sizes.push(revision.role(role).map(|_| StoppedSize {
                     replicas,
@@ -58,8 +60,8 @@ impl RunningSlice {
         sizes
     }
 
-    /// Returns the next baseline of `role` in `revision`. It falls only once the replicas are
-    /// final, because until then it is the record of a scale-down.
+    /// Returns the next full size (`initial-replicas`) of `role` in `revision`. It is lowered only
+    /// after the replicas, because a value above the desired size shows an unfinished scale-down.
     // Tests: `scale_down_waits_until_the_last_write_is_observed`,
     // `rollout_continues_from_the_size_to_which_the_slice_was_scaled`.
     fn baseline(&self, revision: &RunningRevision, role: usize, is_final: bool) -> u64 {
@@ -67,8 +69,8 @@ impl RunningSlice {
         let Some(&Some(desired)) = self.desired.get(role) else {
             return counts.initial;
         };
-        // A target that was scaled to 0 keeps a baseline of 0 until it gets a group. That
-        // distinguishes it from a target whose rollout is about to begin.
+        // If the new revision was scaled to 0, keep its full size at 0 until it gets a group. That
+        // distinguishes it from a revision whose rollout is about to begin.
         // Test: `rollout_that_missed_its_deadline_returns_from_0_replicas_on_the_old_revision`.
         if revision.is_target && (desired == 0 || counts.baseline() == 0) {
             return 0;
@@ -76,13 +78,14 @@ impl RunningSlice {
         let reached = if revision.is_target {
             desired
         } else if counts.baseline() == 0 {
-            // A baseline would make the revision depend on a role that it never ran.
+            // The old revision never ran this role. Keep its full size at 0, or the revision would
+            // need the role to count as serving.
             // Test: `old_revision_gets_no_baseline_for_a_role_that_it_never_ran`.
             0
         } else {
-            // The baseline rises only to a size that the role has reached. On a full cluster, a
-            // rollout makes room based on the old size, and would assume capacity that the role
-            // never had. Test: `resumed_rollout_still_makes_room_for_several_smaller_groups`.
+            // Raise an old role's full size only to its number of ready groups. The resumed rollout
+            // assumes that the cluster has capacity for the full size.
+            // Test: `resumed_rollout_still_frees_capacity_for_several_smaller_groups`.
             self.counts(role).map(|counts| counts.committed).sum()
         };
         let baseline = counts.initial.max(reached.min(desired));
@@ -93,11 +96,13 @@ impl RunningSlice {
         }
     }
 
-    /// Returns the positions of the revisions that may get more groups, in the order of preference.
-    fn growing_revisions(&self, serves: &[bool], is_settled: bool) -> Vec<usize> {
-        // No revision grows until the last write has been observed, because the preferred revision
-        // may turn out to serve. Test: `target_grows_only_once_its_groups_are_committed`.
-        if !is_settled && serves.first() != Some(&true) {
+    /// Returns the indexes of the revisions that may get the groups of a scale-up, in order of
+    /// preference.
+    fn growing_revisions(&self, serves: &[bool], is_observed: bool) -> Vec<usize> {
+        // Grow nothing until the last replica change has been observed, because the preferred
+        // (oldest) revision may turn out to serve.
+        // Test: `target_grows_only_once_its_groups_are_committed`.
+        if !is_observed && serves.first() != Some(&true) {
             return Vec::new();
         }
         if serves.contains(&true) {
@@ -106,7 +111,8 @@ impl RunningSlice {
                 .map(|(index, _)| index)
                 .collect();
         }
-        // Groups are of no use in a revision that would still lack one of its roles.
+        // No revision serves, so pick the oldest one that would have a group of every role after
+        // the scale-up.
         // Tests: `revision_that_would_still_lack_a_role_does_not_grow`,
         // `pause_between_retirement_and_growth_restores_the_old_groups`.
         let can_serve = |revision: &RunningRevision| {
@@ -140,24 +146,25 @@ impl RunningSlice {
         replicas
     }
 
-    /// Returns the groups that the revision at `growing` needs so that `role` meets
+    /// Returns how many groups to add to the revision at `growing` so that `role` meets
     /// `maxUnavailable`, as far as `maxSurge` allows.
     ///
-    /// For example, 4 old groups serve next to a broken surge group. A scale-up to 5 leaves no
-    /// group missing, but with `maxUnavailable: 0` all 5 must serve.
+    /// For example, 4 old groups serve next to a failing surge group. After a scale-up to 5 the
+    /// total is correct, but `maxUnavailable: 0` requires 5 serving groups, so the result is 1.
     // Test: `broken_surge_group_does_not_take_the_place_of_one_that_serves`.
     fn groups_below_floor(&self, role: usize, growing: usize, serves: &[bool]) -> u64 {
         let (Some(&Some(desired)), Some(limit)) = (self.desired.get(role), self.limits.get(role))
         else {
             return 0;
         };
-        // More groups help only a revision that is known to serve, and an added role gets no more
-        // than its share. An unfinished scale-down would take the groups away again before they are
-        // ready.
-        // Tests: `floor_is_restored_only_in_a_serving_revision_and_once_the_slice_has_settled`,
-        // `renamed_role_keeps_its_groups_and_its_new_name_only_its_share`.
+        // Add no groups in these cases:
+        // - The revision is not known to serve, so more groups would not help.
+        // - The role is new, and grows only as the roles that it replaces shrink.
+        // - A scale-down is unfinished, and would remove the groups again.
+        // Tests: `floor_is_restored_only_in_a_serving_revision_and_once_writes_are_observed`,
+        // `renamed_role_keeps_its_groups_and_its_new_name_grows_only_in_proportion`.
         if serves.get(growing) != Some(&true)
-            || !self.is_settled()
+            || !self.is_observed()
             || self.is_added(role)
             || self.is_scaled_down(role, desired)
         {
@@ -173,14 +180,14 @@ impl RunningSlice {
             }
         }
         let floor = desired.saturating_sub(limit.max_unavailable);
-        let capacity = (desired + limit.max_surge).saturating_sub(total);
-        floor.saturating_sub(usable).min(capacity)
+        let headroom = (desired + limit.max_surge).saturating_sub(total);
+        floor.saturating_sub(usable).min(headroom)
     }
 
-    /// Checks whether the user has lowered the replicas of `role`. The total does not show that,
-    /// because a rollout can stop with surge groups.
-    // Tests:
-    // `slice_that_is_not_scaled_keeps_its_groups_and_needs_no_requeue`, `old_revision_above_the_desired_size_shrinks_even_if_the_target_records_that_size`.
+    /// Checks whether the user has lowered the replicas of `role`. Comparing the total with
+    /// `desired` would not work, because a stopped rollout can have surge groups.
+    // Tests: `slice_that_is_not_scaled_keeps_its_groups_and_needs_no_requeue`,
+    // `old_revision_above_the_desired_size_shrinks_even_if_the_target_records_that_size`.
     fn is_scaled_down(&self, role: usize, desired: u64) -> bool {
         let target = self.revisions.iter().find(|revision| revision.is_target);
         let recorded = match target.and_then(|target| target.role(role)) {
@@ -190,10 +197,10 @@ impl RunningSlice {
         recorded > Some(desired) || self.counts(role).any(|counts| counts.replicas > desired)
     }
 
-    /// Returns the replicas that `revision` keeps of a role that is scaled to 0.
+    /// Returns how many replicas `revision` keeps of a role that the spec scales to 0.
     ///
     /// The old templates may need that role, even if the new ones do not. So an old revision keeps
-    /// its ready groups while its other roles run.
+    /// the role's ready groups while its other roles run.
     // Test: `both_planners_need_a_role_at_0_only_in_an_old_revision`.
     fn kept_at_0(&self, revision: &RunningRevision, role: usize) -> u64 {
         let counts = revision
@@ -210,11 +217,10 @@ impl RunningSlice {
 
     /// Returns the replicas of `role` in each revision after a scale-down to `desired`.
     ///
-    /// Each revision keeps one group, because its other roles cannot serve without it, and because
-    /// a target without groups could not show that it has recovered.
+    /// Each revision keeps one group, so that it can still serve or show that it has recovered.
     ///
-    /// For example, 3 old groups serve and 1 new group is broken. For 2 replicas the result is 2
-    /// old groups and the new one: removing another old group would leave only 1 that serves.
+    /// For example, 3 old groups serve and 1 new group is failing. For 2 replicas, the result is 2
+    /// old groups and the new one.
     // Tests: `scaling_down_and_up_again_loses_no_serving_group`,
     // `scale_down_removes_unready_groups_first_and_divides_the_rest`.
     fn shrunk(&self, role: usize, desired: u64, serves: &[bool]) -> Vec<u64> {
@@ -224,15 +230,15 @@ impl RunningSlice {
         let total: u64 = rows.iter().map(|(_, _, next)| next).sum();
         let mut surplus = total.saturating_sub(desired);
 
-        // Groups that do not serve go first, starting with the newest revision.
+        // First remove the groups that do not serve, starting with the newest revision.
         let (mut serving, mut undivided) = (0_u64, 0_u64);
         for (counts, serves, next) in rows.iter_mut().rev() {
-            let idle = if *serves {
+            let not_serving = if *serves {
                 counts.unready_tail.saturating_sub(counts.replicas - *next)
             } else {
                 *next
             };
-            let removed = surplus.min(idle).min(next.saturating_sub(1));
+            let removed = surplus.min(not_serving).min(next.saturating_sub(1));
             *next -= removed;
             surplus -= removed;
             if *serves {
@@ -241,7 +247,8 @@ impl RunningSlice {
             }
         }
 
-        // The serving revisions share the rest, which keeps the roles of each in proportion.
+        // Divide the remaining scale-down among the serving revisions by size, so that each keeps
+        // its roles in proportion.
         surplus = surplus.min(serving.saturating_sub(desired));
         for (_, serves, next) in rows.iter_mut().rev() {
             if !*serves || *next == 0 {

@@ -1,19 +1,19 @@
-//! Keeps the retirement of one sub-role from taking the ready groups of another.
+//! Prevents the scale-down of one sub-role from removing the ready groups of another.
 //!
 //! With Ordinal identity, sub-roles share a StatefulSet, which removes its highest ordinals. The
 //! groups that remain are relabeled to match the new counts.
 //!
-//! For example, ordinals 0 and 1 are broken groups of `x`, and 2 and 3 are ready groups of `y`.
-//! Retiring `x` seems to cost nothing, but it removes ordinals 2 and 3, and leaves `y` with the two
-//! broken groups. So `x` keeps its count until the target has grown.
+//! For example, ordinals 0 and 1 are unready groups of `x`, and 2 and 3 are ready groups of `y`.
+//! Scaling `x` to 0 removes ordinals 2 and 3, and leaves `y` with the two unready groups. So `x`
+//! keeps its count until the new revision has grown.
 
 use super::state::{ReplicaStep, SharedChild, SharedSubRole, SliceRollout};
 
-/// Returns the counts of the active revision without the unsafe part of the retirement.
+/// Returns the old replica counts of `step`, raised where a sub-role would otherwise exceed its
+/// `maxUnavailable`.
 ///
-/// In a child that would exceed a `maxUnavailable`, each sub-role keeps a replica for each of its
-/// groups that is unready or about to be removed, so that it passes none of them on to another
-/// sub-role.
+/// In an affected LeaderWorkerSet, each sub-role keeps at least as many replicas as it has unready
+/// or departing groups. Those groups are then not relabeled to another sub-role.
 pub(super) fn safe_replicas(rollout: &SliceRollout, step: &ReplicaStep) -> Vec<u64> {
     let mut counts = step.old.clone();
     for child in &rollout.shared_children {
@@ -35,7 +35,7 @@ pub(super) fn safe_replicas(rollout: &SliceRollout, step: &ReplicaStep) -> Vec<u
     counts
 }
 
-/// Checks whether a retirement to `counts` can leave a sub-role of `child` with too few ready
+/// Checks whether a scale-down to `counts` can leave a sub-role of `child` with too few ready
 /// groups.
 fn exceeds_max_unavailable(rollout: &SliceRollout, child: &SharedChild, counts: &[u64]) -> bool {
     let next = |sub_role: &SharedSubRole| counts.get(sub_role.role).copied().unwrap_or_default();
@@ -47,7 +47,8 @@ fn exceeds_max_unavailable(rollout: &SliceRollout, child: &SharedChild, counts: 
         .map(|position| u64::from(*position < replicas))
         .sum();
     let expected_total: u64 = child.sub_roles.iter().map(expected).sum();
-    // Any one sub-role may have to bear the whole shortfall.
+    // Assume the worst case: one sub-role loses all the ready groups that the StatefulSet removes
+    // beyond the expected ones.
     let shortfall = expected_total.saturating_sub(remaining);
     child.sub_roles.iter().any(|sub_role| {
         let needed = match rollout.roles.get(sub_role.role) {
@@ -55,7 +56,8 @@ fn exceeds_max_unavailable(rollout: &SliceRollout, child: &SharedChild, counts: 
                 let floor = role.desired.saturating_sub(role.max_unavailable);
                 floor.saturating_sub(role.target.committed)
             }
-            // A removed sub-role still serves, so it loses only what the step intends.
+            // A sub-role that was removed from the spec still serves, so it must lose no more ready
+            // groups than the step intends.
             Some(_) | None => u64::MAX,
         };
         expected(sub_role).saturating_sub(shortfall) < expected(sub_role).min(needed)

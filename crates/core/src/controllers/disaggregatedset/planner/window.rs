@@ -1,13 +1,13 @@
 //! Keeps the roles of a revision in proportion while it scales up or down.
 //!
-//! Throughput is limited by the role with the fewest groups relative to its size. A role may
-//! therefore be ahead of the slowest one only by the fraction that one group of the smallest role
-//! represents. This range is the *window*. A narrower one would never let the smallest role move.
+//! Throughput is limited by the role with the fewest groups relative to its size. So a role may be
+//! ahead of the slowest role by at most 1/n, where n is the size of the smallest role. This range
+//! is the *window*. With a narrower one, the smallest role could never advance.
 
 /// The progress of a role, as a fraction of its size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct RoleProgress {
-    /// Groups created or retired so far.
+    /// Groups created or removed so far.
     pub done: u64,
     /// Size of the role, above 0.
     pub total: u64,
@@ -20,7 +20,7 @@ impl RoleProgress {
     }
 }
 
-/// The range of progress that all roles must stay in.
+/// Limits how far a role may get ahead of the slowest role in a rollout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Window {
     /// The least advanced role.
@@ -51,14 +51,15 @@ impl Window {
             })
     }
 
-    /// Returns the most groups that a role of `size` may have created or retired.
+    /// Returns the most groups that a role of `size` may have created or removed so far.
     ///
-    /// With sizes 8 and 4 and the slowest role at 1/4, both may reach 2/4: 4 and 2 groups.
+    /// For example, with sizes 8 and 4 and the slowest role at 1/4, both may reach 2/4: 4 and 2
+    /// groups.
     pub fn max_progress(self, size: u64) -> u64 {
         let RoleProgress { done, total } = self.slowest;
         let (wide, done, total) = (u128::from(size), u128::from(done), u128::from(total));
         let smallest = u128::from(self.smallest);
-        // size * (done / total + 1 / smallest), rounded down once. The products exceed 64 bits.
+        // Computes size * (done / total + 1 / smallest), rounded down. The products need 128 bits.
         // Test: `largest_replica_counts_do_not_overflow`.
         let max_progress = (wide * done * smallest + wide * total) / (total * smallest);
         u64::try_from(max_progress).map_or(size, |max_progress| max_progress.min(size))

@@ -1,4 +1,4 @@
-//! One group of a child, as a rollout sees it.
+//! Describes one group of a child LeaderWorkerSet, for rollout decisions.
 
 use std::sync::Arc;
 
@@ -8,22 +8,22 @@ use lws_api::names::ds_label;
 use crate::model::availability::available_at;
 use crate::model::{GroupView, Health, Placement, Pod, recovery};
 
-/// One group of a child, with its pods.
+/// One group (a leader and its workers) of a child LeaderWorkerSet.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ChildGroup {
     /// The leader pod, which may be terminating.
     pub leader: Arc<Pod>,
     /// The workers that the group [owns](GroupView::owns_worker), ordered by name.
     pub workers: Vec<Arc<Pod>>,
-    /// Position of a group with Ordinal identity, from the leader's name.
+    /// The ordinal in the leader's name, for a group with Ordinal identity.
     pub ordinal: Option<u32>,
-    /// Where the group stands with the scheduler.
+    /// The group's scheduling state, such as gated, queued or scheduled.
     pub placement: Placement,
-    /// See [`Members::is_partially_scheduled`](crate::model::Members::is_partially_scheduled).
+    /// Whether some of the group's pods have a node while others cannot get one.
     pub is_partially_scheduled: bool,
-    /// See [`GroupView::are_all_pods_ready`].
+    /// Whether all pods of the group exist and [are ready](GroupView::are_all_pods_ready).
     pub is_ready: bool,
-    /// The group is [stable](GroupView::is_stable), and no scale-down is about to remove it.
+    /// True if no deletion, recreation or scale-down is about to remove the group.
     pub will_remain: bool,
 }
 
@@ -33,10 +33,11 @@ impl ChildGroup {
         std::iter::once(&self.leader).chain(&self.workers)
     }
 
-    /// Returns the time from which the existing pods have been ready for `min_ready_seconds`. Use
-    /// [`Self::is_available`] to also require that no pod is missing.
+    /// Returns the time at which all existing pods will have been ready for `min_ready_seconds`.
+    /// Unlike [`Self::is_available`], it ignores missing pods.
     pub fn available_at(&self, min_ready_seconds: Option<i32>) -> Option<Timestamp> {
-        // In a ready group, a worker can be unready only because of an ignored container.
+        // If the group is ready, skip its unready workers. They are unready only because of a
+        // container that `failurePolicy` ignores.
         let workers = self
             .workers
             .iter()
@@ -45,7 +46,7 @@ impl ChildGroup {
         available_at(pods.map(Arc::as_ref), min_ready_seconds)
     }
 
-    /// Returns whether the group serves.
+    /// Returns the group's [`Health`], such as serving, or unready with a Ready leader.
     pub fn health(&self) -> Health {
         self.view().health_with(&self.workers, self.is_ready)
     }
@@ -56,7 +57,8 @@ impl ChildGroup {
         self.is_ready && (min_ready_seconds.is_none() || since.is_some_and(|time| time <= now))
     }
 
-    /// Checks whether the group is [newly unready](recovery::rollout_deadline).
+    /// Checks whether the group became unready so [recently](recovery::rollout_deadline) that a
+    /// rollout should wait for it to recover.
     pub fn is_newly_unready(&self, now: Timestamp) -> bool {
         !self.is_ready && recovery::rollout_deadline(&self.leader, &self.workers) > Some(now)
     }

@@ -154,7 +154,7 @@ fn unready_groups_that_a_scale_down_removes_first_depend_on_the_identity() {
 }
 
 #[test]
-fn evicted_index_is_not_in_the_unready_tail_while_its_spare_serves() {
+fn evicted_index_is_not_in_the_unready_tail_while_its_surge_group_serves() {
     for (leaders, expected) in [("1 unready, 1 ready", 0), ("2 unready", 1)] {
         let surge_group = annotated(annotation::SURGE_EVICTION_REPLICAS, "1");
         let fixture = Fixture::with(1, 2, json!({}), surge_group).leaders(leaders);

@@ -50,7 +50,8 @@ impl<'a> ChildWorkload<'a> {
         }
     }
 
-    /// Returns the number of its [spare groups](state::surge_eviction_replicas).
+    /// Returns the number of [surge groups](state::surge_eviction_replicas) that were added to
+    /// replace groups before their eviction.
     pub fn eviction_surge(&self) -> u32 {
         match self {
             Self::Ordinal(owner) => state::surge_eviction_replicas(&owner.meta),
@@ -58,10 +59,10 @@ impl<'a> ChildWorkload<'a> {
         }
     }
 
-    /// Checks whether the workload's controller has observed `replicas`.
+    /// Checks whether the StatefulSet or Deployment controller has observed `replicas`.
     ///
-    /// A StatefulSet may have more replicas for as long as the child surges. Surge groups have the
-    /// highest ordinals and are removed first, so the other groups can still be relied on.
+    /// A StatefulSet may have more than `replicas`, because of surge groups. That is accepted,
+    /// because they have the highest ordinals and are removed first.
     pub fn has_observed_replicas(&self, replicas: u32) -> bool {
         match self {
             Self::Ordinal(owner) => {
@@ -89,8 +90,8 @@ impl<'a> ChildWorkload<'a> {
 
     /// Clears `will_remain` on the groups that a pending scale-down removes.
     ///
-    /// A StatefulSet removes its highest ordinals. A ReplicaSet's choice is not known in advance,
-    /// so each of its surplus leaders is assumed to cost a ready group.
+    /// A StatefulSet removes its highest ordinals. A ReplicaSet's choice is unknown in advance, so
+    /// assume that it removes ready groups.
     pub fn mark_leaving(&self, groups: &mut [ChildGroup], replicas: u32) {
         match self {
             Self::Ordinal(_) => {
@@ -110,8 +111,9 @@ fn owner_index(replica_sets: &[&Arc<ReplicaSet>], leader: &Pod) -> Option<usize>
         .ok()
 }
 
-/// Gives up one ready group for each leader that a ReplicaSet has above its replicas. For example,
-/// with 2 replicas and 3 leaders of which 2 are ready, only 1 group is certain to remain ready.
+/// Clears `will_remain` on one ready group for each leader that a ReplicaSet has above its
+/// replicas. For example, with 2 replicas and 3 leaders of which 2 are ready, only 1 ready group is
+/// certain to remain.
 fn mark_excess(replica_sets: &[&Arc<ReplicaSet>], groups: &mut [ChildGroup]) {
     let mut by_owner: Vec<Vec<&mut ChildGroup>> = replica_sets.iter().map(|_| Vec::new()).collect();
     for group in groups {

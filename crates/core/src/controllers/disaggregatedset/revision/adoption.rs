@@ -1,5 +1,5 @@
-//! Compares a child with a role by content, regardless of its revision label, so that matching
-//! children can be kept.
+//! Compares a LeaderWorkerSet with a role by content, ignoring its revision label, so that a
+//! matching one can be kept without a rollout.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,16 +23,12 @@ use crate::revision::normalize;
 /// The prefix of the labels and annotations that the DisaggregatedSet controller writes.
 const MANAGED_PREFIX: &str = "disaggregatedset.x-k8s.io/";
 
-/// Counts the tolerated differences between `child` and `role`. Returns `None` if pods of the child
-/// would not match the role.
+/// Counts the harmless differences between `child` and `role`. Returns `None` if a difference needs
+/// a rollout, such as another image.
 ///
-/// A label or annotation that only an upstream child has was either added by a webhook or removed
-/// from the role. It is tolerated unless the spec `is_edited` since upstream reconciled it.
-///
-/// For example, the pod template of an upstream child has an annotation that the role lacks. If the
-/// spec is unchanged, upstream accepted that child, so the distance is 1. After an edit, the user
-/// may have removed the annotation, which needs a rollout, so the result is `None`. Another image
-/// always gives `None`.
+/// A child from upstream (the Go controller) may have labels or annotations that the role lacks. If
+/// the spec is unchanged since upstream reconciled it, a webhook probably added them, and each
+/// counts as 1. If the spec `is_edited`, the user may have removed them, so the result is `None`.
 pub(super) fn distance(ds: &Ds, role: &Role, child: &DsChild, is_edited: bool) -> Option<usize> {
     let metadata = &role.unpack_metadata();
     let annotations = metadata.annotations.as_ref();
@@ -42,7 +38,8 @@ pub(super) fn distance(ds: &Ds, role: &Role, child: &DsChild, is_edited: bool) -
         return None;
     }
     let app = child.default_app(&ds.key().name);
-    // Upstream overwrites the user's `app` label, so its children do not show that value.
+    // Ignore the `app` label on a child of the upstream Go controller, which overwrites the user's
+    // value.
     let drops_app = child.content_hash().is_none() && child.lws.meta.label(APP_LABEL) == app;
     let strip = |spec| {
         canonical_json(without_injected(
@@ -54,7 +51,7 @@ pub(super) fn distance(ds: &Ds, role: &Role, child: &DsChild, is_edited: bool) -
         ))
     };
     let (mut desired, mut current) = (strip(spec), strip(&child.lws.spec));
-    // This controller has created or adopted the child, so no difference is tolerated.
+    // Require an exact match if this controller has created or adopted the child.
     if child.content_hash().is_some() {
         if normalize(&desired) == normalize(&current) && has_same_metadata(metadata, child, &app) {
             return Some(0);
@@ -63,12 +60,14 @@ pub(super) fn distance(ds: &Ds, role: &Role, child: &DsChild, is_edited: bool) -
     }
 
     if is_legacy(ds) && !is_edited {
-        // Upstream did not roll out changes to other fields, so the child may be behind in them.
+        // Compare only `leaderWorkerTemplate`, because upstream 0.10 and earlier did not roll out
+        // changes to other fields.
         (desired, current) = (template_only(desired), template_only(current));
     } else if !has_metadata(metadata, child, drops_app) {
         return None;
     }
-    // The pods may have more labels and annotations than the role, but must otherwise be equal.
+    // The child's pod templates may have additional labels and annotations, but must otherwise
+    // equal the role's.
     let (role_metadata, child_metadata) = (
         take_template_metadata(&mut desired),
         take_template_metadata(&mut current),
@@ -89,7 +88,8 @@ pub(super) fn distance(ds: &Ds, role: &Role, child: &DsChild, is_edited: bool) -
     if is_edited && changes_pods {
         return None;
     }
-    // These fields are part of upstream's revision, so they identify the one it was rolling to.
+    // Count different restart settings as one difference. Upstream (the Go controller) creates a
+    // new revision when they change, so prefer the revision that matches.
     let (desired, current) = (
         &spec.leader_worker_template,
         &child.lws.spec.leader_worker_template,
@@ -105,7 +105,7 @@ pub(super) fn is_legacy(ds: &Ds) -> bool {
     !state::has_hash_version(&ds.meta)
 }
 
-/// Derives the role that `child` was created from. Its [`distance`] from the child is minimal.
+/// Reconstructs the role that `child` was created from, by removing what the controller added.
 pub(crate) fn original_role(ds: &Ds, child: &DsChild) -> Option<Role> {
     let app = child.default_app(&ds.key().name);
     let user_defined = |map: &CompactMap| {
@@ -123,7 +123,8 @@ pub(crate) fn original_role(ds: &Ds, child: &DsChild) -> Option<Role> {
     let spec = without_injected(to_json(&child.lws.spec), ds, child.slice, &app, false);
     let mut spec: LeaderWorkerSetSpec = serde_json::from_value(spec).ok()?;
     spec.replicas = Some(int32(child.full_size()));
-    // The cached spec includes the placement that the annotations request.
+    // The cached spec has a `placementPolicy` even if only annotations request it. Keep the field
+    // only if the annotations do not explain it.
     let placement = spec.placement_policy.take();
     let annotated = spec
         .clone()
@@ -155,7 +156,8 @@ fn is_managed(key: &str, value: &str, app: &str) -> bool {
         || key == annotation::GROUP_RESTART_CHARGED_LEADERS
 }
 
-/// Returns whether Kueue's webhook writes this key. The `podset` keys are written by users.
+/// Returns whether Kueue's webhook writes this label or annotation key. Users write the `podset`
+/// keys themselves.
 fn is_added_by_kueue(key: &str) -> bool {
     key.strip_prefix("kueue.x-k8s.io/")
         .is_some_and(|name| !name.starts_with("podset"))
@@ -233,12 +235,14 @@ fn take_template_metadata(spec: &mut Value) -> BTreeSet<(String, String, String)
     taken
 }
 
-/// Checks that the role and the child have equal labels and annotations, except managed ones.
+/// Checks that the role and the child have equal labels and annotations, ignoring those that a
+/// controller writes.
 fn has_same_metadata(role: &EmbeddedMetadata, child: &DsChild, app: &str) -> bool {
     let is_user_defined = |&(key, value): &(&str, &str)| {
         !is_managed(key, value, app)
             && !is_disabled(key, value)
-            // Placement is compared in the spec, whether it comes from a field or an annotation.
+            // Skip the exclusive-topology annotations, because they are compared as part of
+            // `placementPolicy`.
             && key != annotation::EXCLUSIVE_TOPOLOGY
             && key != annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY
     };
@@ -248,12 +252,13 @@ fn has_same_metadata(role: &EmbeddedMetadata, child: &DsChild, app: &str) -> boo
     };
     same(labels(role), &child.lws.meta.labels)
         && same(annotations(role), &child.lws.meta.annotations)
-        // Replacing `placementPolicy` with the annotation needs new children that have the
-        // annotation, because upstream would drop the field after a downgrade.
+        // The child must also have the role's placement annotations, even if its `placementPolicy`
+        // is equivalent. After a switch back to upstream, only the annotations would remain.
         && has_metadata(role, child, true)
 }
 
-/// Checks that the child has all of the role's labels and annotations, except managed ones.
+/// Checks that the child has all of the role's labels and annotations, ignoring those that a
+/// controller writes.
 fn has_metadata(role: &EmbeddedMetadata, child: &DsChild, drops_app: bool) -> bool {
     let has = |desired: Vec<(&str, &str)>, current: &CompactMap| {
         desired.into_iter().all(|(key, value)| {

@@ -1,9 +1,8 @@
-//! Keeps the roles of each revision in a ControllerRevision, for `kubectl lws rollout undo`.
+//! Stores the roles of each revision in a ControllerRevision, for `kubectl lws rollout undo`.
 //!
-//! A rollout does not wait for this history. It reads it only to recognize roles that are
-//! equivalent to those of a running revision. A revision that has children but no
-//! ControllerRevision, as after an upgrade in the middle of a rollout, is rebuilt from those
-//! children.
+//! A rollout does not wait for these writes. It reads the history only to recognize that the spec
+//! is equivalent to a running revision. A revision that has children but no ControllerRevision, as
+//! after an upgrade during a rollout, is rebuilt from those children.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -31,9 +30,9 @@ pub struct DsHistoryEntry {
     pub number: i64,
     /// The revision label of the children at the time when the revision was recorded.
     pub revision: String,
-    /// The revision matches the spec.
+    /// Whether the revision matches the spec.
     pub is_current: bool,
-    /// The revision is current or has children.
+    /// Whether the revision is current or still has LeaderWorkerSets.
     pub is_in_use: bool,
     /// The ControllerRevision, or `None` if the controller has yet to create it.
     pub object: Option<Arc<Revision>>,
@@ -77,13 +76,13 @@ impl DsHistoryEntry {
     }
 }
 
-/// Lists the revisions by ascending number. The last one is the current one.
+/// Lists the revisions by ascending number. The last entry is the current revision.
 ///
-/// The numbers are those that the controller assigns, even if it has not written them yet.
-/// `revisions` that `ds` does not control are ignored.
+/// Entries have the numbers that the controller will assign, even if it has not written them yet.
+/// ControllerRevisions that `ds` does not control are ignored.
 ///
-/// For example, after updates from A to B to C, the history is 1 A, 2 B, 3 C. An undo to A gives
-/// 2 B, 3 C, 4 A, as for a Deployment.
+/// For example, after updates from A to B to C, the history is 1 A, 2 B, 3 C. An undo to A gives 2
+/// B, 3 C, 4 A, as for a Deployment.
 pub fn list(ds: &Ds, children: &DsChildren, revisions: &[Arc<Revision>]) -> Vec<DsHistoryEntry> {
     let effective = without_ineffective_request(ds, children, revisions, true);
     let ds = effective.as_ref().unwrap_or(ds);
@@ -95,7 +94,8 @@ pub fn list(ds: &Ds, children: &DsChildren, revisions: &[Arc<Revision>]) -> Vec<
     )
 }
 
-/// Implements [`list`] for a target that is already resolved.
+/// Lists the revisions like [`list`], for a caller that has already determined the current
+/// (`target`) revision.
 pub(crate) fn entries(
     ds: &Ds,
     children: &DsChildren,
@@ -117,7 +117,8 @@ pub(crate) fn entries(
         entry.is_in_use = used.contains(&*entry.revision) || used.contains(&*entry.hash);
     }
 
-    // An adopted revision may have been recorded under another hash, so its label counts too.
+    // Find the current revision by its hash, or else by its label, because an adopted revision may
+    // be stored under another hash.
     let position = entries
         .iter()
         .rposition(|entry| entry.hash == target.hash)
@@ -132,7 +133,7 @@ pub(crate) fn entries(
     };
     (current.is_current, current.is_in_use) = (true, true);
 
-    // Add the old revisions that run but were never recorded, oldest first.
+    // Add the old revisions that have children but no ControllerRevision, oldest first.
     let old = children
         .list
         .iter()
@@ -145,8 +146,8 @@ pub(crate) fn entries(
         {
             continue;
         }
-        // Two revisions that upstream (the Go controller) created may have the same hash here, if
-        // they differ only in fields that the hash ignores.
+        // Skip a duplicate hash. Two revisions from upstream (the Go controller) can differ only in
+        // fields that this hash ignores.
         if let Some(rebuilt) = rebuild(ds, revision, children)
             && known().all(|entry| entry.hash != rebuilt.hash)
         {
@@ -166,7 +167,8 @@ fn append(entries: &mut Vec<DsHistoryEntry>, mut entry: DsHistoryEntry) {
     entries.push(entry);
 }
 
-/// Derives a revision from its children, unless all are terminating or one is not fully decoded.
+/// Rebuilds a history entry from the children of `revision`. Returns `None` if all are terminating,
+/// or if one has unknown fields.
 fn rebuild(ds: &Ds, revision: &str, mut children: Vec<&DsChild>) -> Option<DsHistoryEntry> {
     if children.iter().all(|child| child.is_terminating())
         || children

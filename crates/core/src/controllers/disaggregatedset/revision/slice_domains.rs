@@ -1,5 +1,5 @@
-//! Decides whether the request for a [ComputeDomain](crate::model::ComputeDomain) per slice applies
-//! to the target revision.
+//! Decides whether to honor the annotation that requests a
+//! [ComputeDomain](crate::model::ComputeDomain) per slice.
 
 use std::sync::Arc;
 
@@ -8,15 +8,15 @@ use crate::controllers::disaggregatedset::children::DsChildren;
 use crate::model::state::compute_domain;
 use crate::model::{Ds, Revision};
 
-/// Returns `ds` without its request for slice domains if that has no effect yet, or else `None`.
-/// `is_enabled` is the feature gate.
+/// Returns a copy of `ds` without its request for a ComputeDomain per slice, if that request must
+/// be ignored. Otherwise returns `None`. `is_enabled` is the feature gate.
 ///
-/// | Case | Effect |
+/// | Case | The request is |
 /// |---|---|
-/// | The roles already run with domains | Yes, so that disabling the feature gate restarts no pod |
-/// | The feature gate is disabled | No, because the pods would wait for a domain forever |
-/// | The annotation is older than the support for it | With the next new revision, so that an upgrade restarts no pod |
-/// | Otherwise | Yes |
+/// | The roles already run with domains | Honored, so that disabling the feature gate restarts no pod |
+/// | The feature gate is disabled | Ignored, because the pods would wait for a domain forever |
+/// | It was made before the controller supported it | Ignored until the next revision, so that an upgrade restarts no pod |
+/// | Otherwise | Honored |
 pub(crate) fn without_ineffective_request(
     ds: &Ds,
     children: &DsChildren,

@@ -13,25 +13,25 @@ use crate::revision::ds_hash;
 use crate::revision::upstream_hash::upstream_hash;
 use crate::status::conditions::{RECONCILING, STALLED, find_true};
 
-/// The [target](crate::controllers::disaggregatedset::planner::SliceRollout) of a rollout.
+/// The revision that matches the current spec, to which all slices roll out.
 ///
-/// A revision has a name, and is identified by the content hash of its roles. A new one gets the
-/// name that upstream (the Go controller) would give it, so that upstream can take over again. If
-/// existing children match the roles, their revision is *adopted* as the target whatever its name,
-/// so that a migration from upstream restarts no pod. For the same reason, no pod restarts if a
-/// client writes the same roles in another form, for example without zero values.
+/// A revision is identified by the content hash of its roles. A new revision gets the name that
+/// upstream (the Go controller) would give it, so that upstream can take over again. If existing
+/// children match the roles, their revision is *adopted* under its existing name. So no pod
+/// restarts after a migration from upstream, or if a client rewrites the same roles without zero
+/// values.
 ///
 /// For example, upstream labeled the children `69150551`, and their roles have the content hash
-/// `907fa611`. The first reconcile finds no child with that hash, finds that the children match,
-/// and writes `907fa611` to their `content-hash` annotation. Later reconciles find the annotation,
-/// so the target stays `69150551` until the roles change.
+/// `907fa611`. The first reconcile finds that the children match, and writes `907fa611` to their
+/// `content-hash` annotation. The target then stays `69150551` until the roles change.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TargetRevision {
     /// Value of the revision label, and part of the names of children.
     pub revision: String,
     /// The content hash of the current roles.
     pub hash: String,
-    /// The revision matches the roles, but some of its children do not record `hash` yet.
+    /// Whether existing children match the roles, but some still lack the `content-hash` annotation
+    /// with `hash`.
     pub needs_adoption: bool,
 }
 
@@ -41,8 +41,11 @@ impl TargetRevision {
         Self::resolve_with_history(ds, children, &[])
     }
 
-    /// Picks the revision whose children record the current hash. Without one, picks a revision
-    /// whose recorded roles, name or children match the roles, or else a new revision.
+    /// Picks the revision that matches the spec. In order of preference:
+    ///
+    /// 1. The revision whose children have the current content hash.
+    /// 2. A running revision whose ControllerRevision, name or children match the roles.
+    /// 3. A new revision.
     pub fn resolve_with_history(ds: &Ds, children: &DsChildren, history: &[Arc<Revision>]) -> Self {
         let hash = ds_hash::hash(&ds.spec.roles);
         if let Some(child) = child_with_hash(&hash, children) {
@@ -69,8 +72,8 @@ impl TargetRevision {
     }
 }
 
-/// Checks whether to add the `revision-hash-version` annotation. A legacy DisaggregatedSet gets it
-/// only once it no longer targets a revision with a legacy name.
+/// Checks whether to add the `revision-hash-version` annotation. A set from upstream 0.10 or
+/// earlier gets it only once its current revision is no longer named by that release's hash.
 pub(crate) fn needs_hash_version(ds: &Ds, children: &DsChildren, target: &TargetRevision) -> bool {
     if !is_legacy(ds) || target.needs_adoption {
         return false;
@@ -80,10 +83,11 @@ pub(crate) fn needs_hash_version(ds: &Ds, children: &DsChildren, target: &Target
         || upstream_hash(ds).as_ref() == Some(&target.revision)
 }
 
-/// Finds the revision that upstream created under `name`, which is its hash of the current roles.
+/// Returns `name` if upstream (the Go controller) created children with that revision label, and
+/// none is adopted yet.
 ///
-/// The name shows that the roles match even if the children do not: a mutating webhook may have
-/// changed their templates, or upstream may have stopped before it created all of them.
+/// `name` is upstream's hash of the current roles, so it proves a match even if the children
+/// differ. For example, a mutating webhook may have changed their templates.
 fn created_by_upstream<'a>(name: &str, children: &'a DsChildren) -> Option<&'a str> {
     let named = || {
         children
@@ -97,8 +101,8 @@ fn created_by_upstream<'a>(name: &str, children: &'a DsChildren) -> Option<&'a s
     named().next().map(DsChild::revision)
 }
 
-/// Checks whether `name` stands for other roles than the current ones, given that no children could
-/// be adopted. Sharing it would mix two revisions, or leave one of them out of the history.
+/// Checks whether a revision with different roles already uses `name`, in a child or a
+/// ControllerRevision. Reusing the name would mix two revisions.
 fn is_taken(name: &str, ds: &Ds, children: &DsChildren, history: &[Arc<Revision>]) -> bool {
     children.list.iter().any(|child| child.revision() == name)
         || history.iter().any(|object| {
@@ -123,7 +127,8 @@ fn child_with_hash<'a>(hash: &str, children: &'a DsChildren) -> Option<&'a DsChi
         .max_by_key(|child| (child.lws.meta.creation_timestamp, child.revision()))
 }
 
-/// Checks whether an adoption was interrupted before it annotated the siblings of `child`.
+/// Checks whether only some children of `child`'s revision have its `content-hash` annotation,
+/// because an adoption was interrupted.
 fn is_partially_adopted(child: &DsChild, children: &DsChildren) -> bool {
     child.content_hash().is_some()
         && children.list.iter().any(|other| {
@@ -131,16 +136,17 @@ fn is_partially_adopted(child: &DsChild, children: &DsChildren) -> bool {
         })
 }
 
-/// Finds the newest revision with children whose ControllerRevision has equivalent roles.
+/// Finds the newest running revision whose ControllerRevision stores roles equivalent to the spec.
 ///
-/// The children themselves do not always show this: a mutating webhook may have changed their
-/// templates, and a revision that is being created or retired lacks some of them.
+/// Comparing the children is not enough. A mutating webhook may have changed their templates, and
+/// some are missing while a revision is created or deleted.
 fn recorded_equivalent<'a>(
     ds: &Ds,
     children: &'a DsChildren,
     history: &[Arc<Revision>],
 ) -> Option<&'a str> {
-    // Children from upstream may have been created from other roles than the recorded ones.
+    // Skip children from upstream (the Go controller), because they may not match the roles in the
+    // ControllerRevision.
     let own = children
         .list
         .iter()
@@ -150,7 +156,8 @@ fn recorded_equivalent<'a>(
     for object in history {
         let label = object.meta.label(ds_label::REVISION);
         let hash = state::content_hash(&object.meta);
-        // Children may have another name than the recorded one if a rollback created them again.
+        // Match children by content hash as well as by label, because a rollback may have recreated
+        // them under another revision name.
         let described: Vec<&str> = running
             .iter()
             .filter(|(revision, children)| {
@@ -173,9 +180,11 @@ fn recorded_equivalent<'a>(
         .find(|revision| equivalent.contains(revision))
 }
 
-/// Finds the existing revision that matches the roles most closely. The newest one wins a tie.
+/// Finds the existing revision whose children match the roles most closely. The newest one wins a
+/// tie.
 ///
-/// Several can match if upstream was in a rollout that changed only labels or annotations.
+/// Several can match if the upstream Go controller was rolling out a change to only labels or
+/// annotations.
 fn adoptable<'a>(ds: &Ds, children: &'a DsChildren) -> Option<&'a str> {
     let is_edited = is_edited(ds, children);
     newest_first(&children.list)
@@ -185,10 +194,12 @@ fn adoptable<'a>(ds: &Ds, children: &'a DsChildren) -> Option<&'a str> {
         .map(|(revision, _)| revision)
 }
 
-/// Returns whether the spec may be newer than the last one that upstream created children for.
+/// Returns whether the user may have edited the spec since upstream (the Go controller) last
+/// reconciled it.
 fn is_edited(ds: &Ds, children: &DsChildren) -> bool {
     let status = &ds.status;
-    // Upstream writes neither the content hash nor these conditions.
+    // Upstream never writes the content hash or these conditions, so they show that this controller
+    // has already reconciled the set.
     let has_reconciled_before = children
         .list
         .iter()
@@ -198,8 +209,8 @@ fn is_edited(ds: &Ds, children: &DsChildren) -> bool {
     has_reconciled_before || (1..ds.meta.generation).contains(&status.observed_generation)
 }
 
-/// Counts the tolerated differences between a revision and the roles in each slice, and returns the
-/// highest count. Returns `None` unless each slice has exactly one matching child per role.
+/// Counts the harmless differences between a revision's children and the roles, in the slice that
+/// has the most. Returns `None` unless each slice has exactly one matching child per role.
 fn distance(ds: &Ds, children: &[&DsChild], is_edited: bool) -> Option<usize> {
     let mut slices: BTreeMap<u32, Vec<&DsChild>> = BTreeMap::new();
     for child in children {
@@ -591,7 +602,7 @@ mod tests {
     }
 
     #[test]
-    fn placement_change_starts_a_rollout_but_moving_it_to_the_field_does_not() {
+    fn placement_change_starts_a_rollout_but_switching_to_the_field_does_not() {
         let with = |patch: &Value| {
             let mut roles = json!(default_ds().spec.roles);
             json_patch::merge(&mut roles[0], patch);

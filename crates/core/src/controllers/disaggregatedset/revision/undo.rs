@@ -86,7 +86,7 @@ pub fn undo_patch(
         .and_then(|object| object.change_cause());
     let version: &str = &ds.meta.resource_version;
     let mut annotations = BTreeMap::from([(CHANGE_CAUSE, cause), (UNDONE_VERSION, Some(version))]);
-    // A rollback that stayed paused would leave the failed groups in place.
+    // Also resume a paused set. Otherwise the rollback would not replace the failed groups.
     if state::is_ds_paused(&ds.meta) {
         annotations.insert(PAUSED, None);
     }
@@ -105,8 +105,11 @@ pub fn undo_patch(
     }))
 }
 
-/// Returns whether the stored `roles` have a ComputeDomain per slice. A revision marks the roles
-/// that share it, whereas a user opts the others out, so this converts them to the user's form.
+/// Converts the ComputeDomain annotations of stored `roles` to the form that users write, and
+/// returns whether any role uses a domain.
+///
+/// A stored revision annotates the roles that use the slice's domain. A user instead annotates the
+/// set, and opts the other roles out.
 fn unmark_roles(roles: &mut [Role]) -> bool {
     let is_marked = |role: &Role| is_per_slice(&role_annotations(role));
     if !roles.iter().any(is_marked) {
@@ -126,8 +129,8 @@ fn unmark_roles(roles: &mut [Role]) -> bool {
 /// Copies the fields that change without a rollout from the `live` spec into the `stored` one.
 fn with_live_fields(stored: LeaderWorkerSetSpec, live: LeaderWorkerSetSpec) -> LeaderWorkerSetSpec {
     let mut spec = stored;
-    // These policies are valid only with certain group identities and restart policies. If the undo
-    // changes those, it restores the stored policies too.
+    // Keep the current replacement and restart settings only if the undo leaves `groupIdentity` and
+    // `restartPolicy` compatible with them. Otherwise restore the stored settings.
     if spec.group_identity() == live.group_identity() {
         spec.group_replacement_policy = live.group_replacement_policy;
     }
@@ -153,8 +156,8 @@ fn with_live_fields(stored: LeaderWorkerSetSpec, live: LeaderWorkerSetSpec) -> L
     }
 }
 
-/// Gives a removed role the size that it had before it began to retire. It may have been scaled
-/// since the revision was recorded.
+/// Sets the replicas of a restored role to the full size recorded on its `child`. The size in the
+/// ControllerRevision may be outdated, because scaling creates no revision.
 fn restore_size(role: &mut Role, child: &DsChild) {
     let recorded = role.sub_roles.take().unwrap_or_default();
     if let Some(baseline) = sub_roles::recorded_baseline(child) {

@@ -1,9 +1,10 @@
-//! Chooses the replicas with which a new scaler starts, so that its creation resizes nothing.
+//! Chooses the initial replicas of a new scaler, so that creating it does not resize a running
+//! role.
 //!
-//! That takes two separate questions, first for the role and then for any sub-role:
+//! This takes two steps, first for the role and then for any sub-role:
 //!
-//! 1. *What was its name?* The spec does not record a rename, so [`previous_names`] infers it.
-//! 2. *How large was it under that name?* Its previous scaler knows best, and else its children.
+//! 1. Find the previous name. The spec does not record a rename, so [`previous_names`] infers it.
+//! 2. Read the size under that name from the previous scaler, or else from the children.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,16 +18,16 @@ use crate::model::Ds;
 use crate::model::numbers::unsigned;
 use crate::model::rename::{RoleContent, has_scaler, previous_names};
 
-/// Returns the initial replicas of a new scaler. `scaler` looks up `spec.replicas` of the scaler
-/// that a unit had before the latest edit.
+/// Returns the initial replicas of a new scaler. `scaler` looks up `spec.replicas` of a role's or
+/// sub-role's previous scaler.
 ///
 /// A running role keeps its size, even if it is renamed or its scaler is at 0. A new role starts at
 /// 1, because a HorizontalPodAutoscaler does not scale up from 0.
 ///
 /// For example, `decode` has 6 groups, and one edit renames it to `generate` and makes it
-/// `External`. The scaler of `generate` starts at 6. Admission denies an edit in which a new scaler
-/// could replace several old ones, but two edits can be observed as one. The new scaler then gets
-/// the largest of their sizes.
+/// `External`. The scaler of `generate` starts at 6. If several old roles could be the one that was
+/// renamed, the largest size is used. Admission denies an ambiguous edit, but the controller can
+/// observe two edits as one.
 pub fn initial_replicas(
     ds: &Ds,
     children: &DsChildren,
@@ -43,14 +44,16 @@ pub fn initial_replicas(
     candidates.iter().map(size).max().unwrap_or(1)
 }
 
-/// Returns the running roles that `role` may continue: itself, or those that it may be a rename of.
+/// Returns the running roles from which `role` may inherit its size: itself, or the roles that may
+/// have been renamed to it.
 fn previous_roles<'a>(
     role: &str,
     ds: &Ds,
     children: &'a DsChildren,
     scaler: impl Fn(&ScalingUnit) -> Option<i32>,
 ) -> Vec<PreviousRole<'a>> {
-    // Older revisions may still have the names from before an earlier rename.
+    // Look for renamed roles only in the newest revision, because older ones may have names from
+    // before an earlier rename.
     let newest = newest(&children.list).map(DsChild::revision);
     let running: BTreeMap<_, _> = children
         .list
@@ -65,14 +68,15 @@ fn previous_roles<'a>(
     names.into_iter().map(previous).collect()
 }
 
-/// Returns the size that `role` takes over from `previous`.
+/// Returns the replicas that `role` inherits from the `previous` role.
 fn role_size(role: &str, previous: &PreviousRole<'_>, revision: &str) -> u32 {
     if let Some(scaled) = previous.scalers.get(&None) {
         return *scaled;
     }
     match current_size(&previous.children, revision) {
         Some(size) if previous.name == role => size,
-        // Under a new name, nothing shows that the role's autoscaler can scale up from 0.
+        // Start a renamed role with at least 1 replica, because its autoscaler may be unable to
+        // scale up from 0.
         Some(size) => size.max(1),
         None => 1,
     }
@@ -82,8 +86,8 @@ fn role_size(role: &str, previous: &PreviousRole<'_>, revision: &str) -> u32 {
 struct PreviousRole<'a> {
     name: String,
     children: Vec<&'a DsChild>,
-    /// The replicas of its scalers, by sub-role. An autoscaler may have changed them since the
-    /// children were last scaled.
+    /// The replicas of the role's scalers, by sub-role. They can be more recent than the children's
+    /// replicas.
     scalers: BTreeMap<Option<Arc<str>>, u32>,
 }
 
@@ -132,8 +136,8 @@ fn newest<'a>(children: impl IntoIterator<Item = &'a DsChild>) -> Option<&'a DsC
 
 /// Returns the full size of a role, or `None` if it has no child.
 ///
-/// Prefers `initial-replicas` of the target revision, then of the newest one. The sum of
-/// `spec.replicas` is the last resort, because a rollout surges above and retires below the size.
+/// Prefers the `initial-replicas` annotation of the current revision, then that of the newest one.
+/// The sum of `spec.replicas` is the last resort, because it fluctuates during a rollout.
 fn current_size(role_children: &[&DsChild], revision: &str) -> Option<u32> {
     let newest = newest(role_children.iter().copied())?;
     let intended = |revision| {
@@ -152,8 +156,9 @@ fn current_size(role_children: &[&DsChild], revision: &str) -> Option<u32> {
     Some(intended.unwrap_or_else(current))
 }
 
-/// Returns the size that a sub-role takes over from `previous`. Unless it replaces a scaler at 0,
-/// the result is at least 1, because a HorizontalPodAutoscaler does not scale up from 0.
+/// Returns the replicas that a sub-role inherits from the `previous` role. Unless it replaces a
+/// scaler at 0, the result is at least 1, because a HorizontalPodAutoscaler does not scale up from
+/// 0.
 fn sub_role_size(role: &Role, previous: &PreviousRole<'_>, revision: &str, sub_role: &str) -> u32 {
     let recorded = recorded_sub_roles(&previous.children, revision);
     if recorded.is_empty() {
@@ -171,23 +176,25 @@ fn sub_role_size(role: &Role, previous: &PreviousRole<'_>, revision: &str, sub_r
     names.into_iter().map(size).max().unwrap_or(1)
 }
 
-/// Returns the sizes of the sub-roles that each child records. It is empty if the role had none.
+/// Returns the sub-role sizes from the annotations of each child. The list is empty if the role had
+/// no sub-roles.
 fn recorded_sub_roles(role_children: &[&DsChild], revision: &str) -> Vec<SubRoleCounts> {
     let children = || role_children.iter().copied();
-    // The target's baselines are the full size, even in the middle of a rollout.
+    // Prefer the current revision's `initial-subrole-replicas`, which holds the full size even
+    // during a rollout.
     let target = children().filter(|child| child.revision() == revision);
     let baselines = Vec::from_iter(target.filter_map(sub_roles::recorded_baseline));
     if !baselines.is_empty() {
         return baselines;
     }
-    // The target has no sub-roles yet, so the groups of the old revisions count.
+    // The current revision has no sub-roles yet, so use the replicas of the old revisions.
     children()
         .filter_map(sub_roles::recorded_replicas)
         .collect()
 }
 
-/// Returns the `recorded` sub-roles that `sub_role` may continue: itself, or those that it may be a
-/// rename of.
+/// Returns the `recorded` sub-roles from which `sub_role` may inherit its size: itself, or those
+/// that may have been renamed to it.
 fn previous_sub_roles<'a>(
     sub_role: &'a str,
     role: &'a Role,
@@ -200,8 +207,8 @@ fn previous_sub_roles<'a>(
         .map(|entry| (&*entry.name, ()))
         .collect();
     let is_scaled = |name: &str| previous.scaler_of(name).is_some();
-    // Removed sub-roles stay recorded with a count of 0, but have no scaler. If that holds for
-    // `sub_role`, it is being added again, so it does not count as running.
+    // A removed sub-role stays in the annotation with a count of 0 and no scaler. Do not treat it
+    // as running, even if `sub_role` adds its name again.
     let running = recorded
         .iter()
         .flat_map(SubRoleCounts::iter)

@@ -24,18 +24,19 @@ pub struct SlicePlan {
 pub enum SliceVerdict {
     /// There is no rollout or it is stopped, so each role moves directly to its desired replicas.
     Scaling {
-        /// A child is terminating, or its sub-roles need further reconciles.
+        /// Whether another reconcile is needed, for example because a LeaderWorkerSet is
+        /// terminating.
         is_unfinished: bool,
     },
-    /// The rollout needs the missing children of the target revision.
+    /// The rollout is creating the LeaderWorkerSets of the new revision.
     CreatingTarget,
-    /// The rollout waits until a terminating child of the target revision is gone.
+    /// The rollout waits until a terminating LeaderWorkerSet of the new revision is gone.
     AwaitingDeletion,
     /// The rollout has too many revisions or roles to be planned.
     TooLarge,
-    /// The rollout has no safe step.
+    /// The rollout waits, because no role can be scaled safely.
     Blocked,
-    /// The rollout has no safe step while groups wait for `minReadySeconds`.
+    /// The rollout waits until the new groups have been ready for `minReadySeconds`.
     AwaitingMinReady,
     /// The rollout continues in a later reconcile.
     InProgress,
@@ -61,11 +62,11 @@ impl SliceVerdict {
     /// continue.
     pub fn on_error(self) -> OnError {
         match self {
-            // The roles are independent of each other.
+            // Each write scales or creates one role independently, so continue after a failure.
             Self::Scaling { .. } | Self::CreatingTarget | Self::AwaitingDeletion => {
                 OnError::Continue
             }
-            // The writes were planned together, as one rollout step.
+            // The writes form one rollout step, so skip the rest after a failure.
             Self::TooLarge
             | Self::Blocked
             | Self::AwaitingMinReady
@@ -75,10 +76,10 @@ impl SliceVerdict {
     }
 }
 
-/// A change to one child.
+/// A change to one child LeaderWorkerSet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SliceAction {
-    /// Creates a missing child of the target revision.
+    /// Creates a missing LeaderWorkerSet of the current revision.
     Create(MissingChild),
     /// Patches a child. At least one of the optional fields is set.
     Update {
@@ -93,26 +94,26 @@ pub enum SliceAction {
     SyncSubRoles {
         /// Name of the child.
         child: Arc<str>,
-        /// The labels, marks and counts to write.
+        /// The pod labels, pod deletion costs and sub-role counts to write.
         step: SyncStep,
-        /// A change of `spec.replicas` emits `ScalingUp` or `ScalingDown`.
+        /// Whether a change of `spec.replicas` emits a `ScalingUp` or `ScalingDown` event.
         emits_event: bool,
     },
-    /// Deletes a retired child.
+    /// Deletes an old LeaderWorkerSet that has been scaled to 0.
     Delete {
         /// Name of the child.
         child: Arc<str>,
     },
 }
 
-/// A child of the target revision that does not exist.
+/// A LeaderWorkerSet of the current revision that must be created.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MissingChild {
-    /// The name of its role in the spec.
+    /// The name of the role in the spec.
     pub role: Arc<str>,
     /// `spec.replicas` to start with.
     pub replicas: u64,
-    /// Annotation `initial-replicas`.
+    /// The value of the `initial-replicas` annotation: the role's full size.
     pub initial_replicas: u64,
 }
 
@@ -123,14 +124,14 @@ pub struct Scale {
     pub from: u64,
     /// New replicas.
     pub to: u64,
-    /// The change is a rollout step, which emits `ScalingUp` or `ScalingDown`.
+    /// Whether to emit a `ScalingUp` or `ScalingDown` event, as rollout steps do.
     pub emits_event: bool,
 }
 
 /// A Kubernetes event about the slice that does not depend on the outcome of a write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SliceEvent {
-    /// The rollout starts: the first child of the target revision is about to be created.
+    /// The rollout starts: the first LeaderWorkerSet of the new revision is about to be created.
     Started,
     /// The rollout is complete.
     Completed,
@@ -138,7 +139,7 @@ pub enum SliceEvent {
     InitialReplicasMissing {
         /// Name of the child.
         child: Arc<str>,
-        /// The value that replaces it.
+        /// The value that is written to the annotation instead.
         replicas: u64,
     },
     /// The step exceeds `maxSurge` to avoid a deadlock.
@@ -146,13 +147,13 @@ pub enum SliceEvent {
         /// The roles that grow, as `role` or `role/subRole`.
         roles: Vec<String>,
     },
-    /// The step removes groups because new pods find no room.
+    /// The step removes groups because new pods lack capacity.
     ReleasingCapacity {
         /// The roles of an old revision that shrink, as `role` or `role/subRole`.
         retired: Vec<String>,
-        /// The roles of the target that shrink.
+        /// The roles of the new revision that shrink.
         withdrawn: Vec<String>,
-        /// A role of that old revision cannot serve.
+        /// Whether a role of the shrinking old revision cannot serve.
         cannot_serve: bool,
     },
     /// The step exceeds `maxUnavailable` to free capacity for unschedulable pods.
@@ -162,7 +163,7 @@ pub enum SliceEvent {
         /// The roles that shrink, as `role` or `role/subRole`.
         roles: Vec<String>,
     },
-    /// No step is safe.
+    /// The rollout waits, because no role can be scaled safely.
     Blocked {
         /// A description of the groups that the rollout waits for.
         reason: String,

@@ -1,8 +1,8 @@
-//! Decides, over all slices, whose rollout may continue.
+//! Decides which slices may continue their rollout, and which must wait.
 //!
-//! `maxConcurrentSliceUpdates` gives out that many *turns*. A slice takes one when it gets children
-//! of the target revision, and returns it once only the target is left and serves. A pause or a
-//! missed deadline also stops slices that have their turn.
+//! At most `maxConcurrentSliceUpdates` slices are updating at a time. A slice is updating from the
+//! creation of its new LeaderWorkerSets until only the new revision is left and serves. A pause or
+//! a missed deadline also stops slices that are already updating.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,22 +18,24 @@ use super::state::{Slice, SliceStop};
 use super::units;
 use crate::model::{IntOrPercent, Round, is_rollback};
 
-/// The settings and the state that can stop a rollout. The default stops none.
+/// The settings and the state that can stop the rollout of a slice. With the default value, no
+/// slice is stopped.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SlicePacing {
-    /// The user has paused the rollout.
+    /// Whether the user has paused the rollout.
     pub is_paused: bool,
-    /// See [`SliceStop::AwaitingTarget`].
+    /// Whether the new revision is failing, lacks capacity or has missed its progress deadline.
     pub awaits_target: bool,
-    /// No slice has begun, and none may until a move has ended.
+    /// Whether the rollout must not start until a surge eviction (replacing a group before evicting
+    /// it) has ended.
     pub awaits_surge_eviction: bool,
     /// `maxConcurrentSliceUpdates`, in slices; `None` if there is no limit.
     pub max_updating: Option<usize>,
 }
 
 impl SlicePacing {
-    /// Returns the pacing that follows from the spec alone. A limit is at least 1, also if it is
-    /// malformed.
+    /// Reads `maxConcurrentSliceUpdates` from `spec`. A limit that is malformed or rounds down to 0
+    /// counts as 1.
     pub fn from_spec(spec: &DisaggregatedSetSpec) -> Self {
         let slices = u32::try_from(spec.slices()).unwrap_or_default();
         let max_updating = spec.max_concurrent_slice_updates.as_ref().map(|value| {
@@ -47,19 +49,21 @@ impl SlicePacing {
     }
 }
 
-/// The decision for all slices. They are named by their position in the input.
+/// Which slices must stop or delay their rollout. Slices are identified by their index in the
+/// input.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SliceConcurrency {
-    /// The reason why the rollout of a slice is stopped, for those where it is.
+    /// The slices whose rollout is stopped, each with the reason.
     pub stops: BTreeMap<usize, SliceStop>,
-    /// The slices that wait for their turn, in the order in which they will get it.
+    /// The slices that wait for other slices to finish updating, in the order in which they will
+    /// start.
     pub queue: Vec<usize>,
-    /// The slice and the old revision from which a stopped slice copies the children that it lacks.
+    /// The slice and old revision to copy LeaderWorkerSets from, if a stopped slice lacks some.
     pub copy_source: Option<(usize, Arc<str>)>,
 }
 
 impl SliceConcurrency {
-    /// Decides for `slices`, whose `stop` is ignored.
+    /// Decides which of `slices` must stop or delay their rollout. Ignores their `stop` field.
     pub fn decide(slices: &[Slice], pacing: SlicePacing) -> Self {
         if pacing == SlicePacing::default() {
             return Self::default();
@@ -108,18 +112,16 @@ impl SliceConcurrency {
 struct SliceProgress {
     target_children: TargetChildren,
     target_groups: TargetGroups,
-    /// The target serves in this slice.
+    /// Whether the new revision has a ready group of every role in this slice.
     target_serves: bool,
-    /// The number of its old revisions.
     old_revisions: usize,
-    /// An old revision has replicas.
     has_old_groups: bool,
     direction: Direction,
     /// The revisions that serve; `None` while that is unknown.
     serving: Option<BTreeSet<Arc<str>>>,
 }
 
-/// The roles for which a slice has a child of the target revision.
+/// For how many roles a slice has a LeaderWorkerSet of the new revision.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum TargetChildren {
     NoRole,
@@ -140,15 +142,15 @@ impl TargetChildren {
     }
 }
 
-/// The state of the groups that those children ask for.
+/// The state of the new revision's groups in one slice.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum TargetGroups {
-    /// All are available, or there are no such children.
-    Settled,
-    /// One is not known to be available, or a stopped rollout has lost all of them to a scale-down.
-    /// Either way, the target has yet to show that it works.
+    /// All new groups are available, or the new revision has no LeaderWorkerSet yet.
+    Available,
+    /// The new revision has yet to show that it works: a group is not available, or it was scaled
+    /// to 0 during a stopped rollout.
     Starting,
-    /// Some find no room, and none is loading.
+    /// Some new pods are unschedulable, and no scheduled group is still starting.
     WaitingForCapacity,
 }
 
@@ -161,7 +163,7 @@ impl TargetGroups {
         let are_available =
             target().all(|child| child.counts.map_or(0, |it| it.committed) >= child.replicas);
         if are_available && !is_scaled_away {
-            Self::Settled
+            Self::Available
         } else if target().any(|child| child.has_unschedulable_pod)
             && !target().any(|child| child.has_loading_group)
         {
@@ -175,9 +177,9 @@ impl TargetGroups {
 #[derive(Clone, Copy)]
 enum Direction {
     Forward,
-    /// See [`is_rollback`].
+    /// The user has returned to a revision that is older than all others in the slice.
     Rollback {
-        /// `maxUnavailable` lets the rollback stop all groups of a role.
+        /// Whether `maxUnavailable` lets the rollback stop all groups of a role.
         may_go_down: bool,
     },
 }
@@ -221,7 +223,7 @@ impl SliceProgress {
         self.target_children != TargetChildren::NoRole
     }
 
-    /// Checks whether the slice was just added.
+    /// Checks whether the slice has no LeaderWorkerSets, as when it was just added.
     fn is_empty(&self) -> bool {
         !self.has_begun() && self.old_revisions == 0
     }
@@ -230,31 +232,33 @@ impl SliceProgress {
         !self.has_begun() && self.old_revisions > 0
     }
 
-    /// Checks whether the slice counts against `maxConcurrentSliceUpdates`. An updated slice counts
-    /// while it cannot serve. Otherwise a revision that fails late would take down one slice after
-    /// another.
-    // Test: `slices_wait_while_others_use_all_turns`.
+    /// Checks whether the slice counts against `maxConcurrentSliceUpdates`. An updated slice still
+    /// counts while it cannot serve. Otherwise a revision that crashes some time after starting
+    /// would take down every slice.
+    // Test: `slices_wait_while_the_maximum_number_is_updating`.
     fn is_updating(&self) -> bool {
         !self.wants_to_update() && (self.old_revisions > 0 || !self.target_serves)
     }
 
-    /// Checks whether the target has taken over, so that a stop would protect nothing.
+    /// Checks whether the new revision has fully replaced the old ones, so that the slice never
+    /// needs to be stopped.
     // Test: `pause_stops_every_slice_that_has_something_to_replace`.
     fn has_nothing_to_replace(&self) -> bool {
         self.has_begun()
             && (self.old_revisions == 0 || (!self.has_old_groups && self.target_serves))
     }
 
-    /// Checks whether the target itself may be why the slice makes no progress. A target that
-    /// serves in some slice and only lacks room is not broken, and would never get that room if it
-    /// were stopped.
-    // Test: `missed_deadline_does_not_stop_a_revision_that_serves_and_only_lacks_room`.
+    /// Checks whether a defect in the new revision may explain why the slice makes no progress.
+    ///
+    /// Returns false if the revision serves in some slice and only lacks capacity in this one.
+    /// Stopping the rollout would keep it from ever getting that capacity.
+    // Test: `missed_deadline_does_not_stop_a_revision_that_serves_and_only_lacks_capacity`.
     fn may_be_broken(&self, serves_anywhere: bool) -> bool {
         if self.target_children != TargetChildren::AllRoles {
             return true;
         }
         match self.target_groups {
-            TargetGroups::Settled => false,
+            TargetGroups::Available => false,
             TargetGroups::Starting => true,
             TargetGroups::WaitingForCapacity => !serves_anywhere,
         }
@@ -265,53 +269,55 @@ impl SliceProgress {
     }
 }
 
-/// Returns the slices that must wait before they begin, in the order in which they will.
+/// Returns the slices that must wait before they start updating, in the order in which they will
+/// start.
 fn queue(slices: &[SliceProgress], pacing: SlicePacing) -> Vec<usize> {
     let mut candidates: Vec<(usize, &SliceProgress)> = slices
         .iter()
         .enumerate()
         .filter(|(_, slice)| slice.wants_to_update())
         .collect();
-    // Slices that do not serve come first, then those of an interrupted rollout.
+    // Update slices that do not serve first, then slices with several old revisions from an
+    // interrupted rollout.
     candidates.sort_by_key(|(_, slice)| (!slice.is_down(), slice.old_revisions == 1));
 
     let starts_anywhere = slices
         .iter()
-        .any(|it| it.target_groups != TargetGroups::Settled);
+        .any(|it| it.target_groups != TargetGroups::Available);
     let serves_anywhere = slices.iter().any(|slice| slice.target_serves);
     let updating = slices.iter().filter(|slice| slice.is_updating()).count();
     let limit = pacing.max_updating.unwrap_or(usize::MAX);
     let mut free = limit.saturating_sub(updating);
-    let mut intact = candidates
+    let mut not_down = candidates
         .iter()
         .filter(|(_, slice)| !slice.is_down())
         .count();
     let mut queue = Vec::new();
     for (index, slice) in candidates {
-        // After a missed deadline the target may be broken, so no slice begins while groups of the
-        // target are starting.
+        // If the new revision is failing or has missed its deadline, start no further slice while
+        // any new group is unavailable.
         // Test: `missed_deadline_stops_a_slice_until_its_new_groups_are_ready`.
         let may_begin = if pacing.awaits_target && starts_anywhere {
             false
         } else if let Direction::Rollback { may_go_down } = slice.direction
-            && (serves_anywhere || slice.is_down() || !may_go_down || intact > 1)
+            && (serves_anywhere || slice.is_down() || !may_go_down || not_down > 1)
         {
-            // A rollback begins without a turn. Only the last slice that serves waits, until the
-            // restored revision serves elsewhere.
+            // A rollback ignores `maxConcurrentSliceUpdates`, unless it could take down the last
+            // slice that serves.
             // Test: `rollback_waits_only_if_it_would_stop_the_last_slice_that_serves`.
             true
         } else if slice.is_down() && (serves_anywhere || !starts_anywhere) {
-            // A slice that does not serve begins without a turn, unless the target is still
-            // starting and serves nowhere. The target may then be broken, and a slice that has only
-            // lost a pod would give up the revision with which it can recover.
-            // Test: `slice_that_cannot_serve_needs_no_turn_unless_the_target_is_on_trial`.
+            // A slice that is down ignores `maxConcurrentSliceUpdates`, unless the new revision is
+            // still starting and serves nowhere. That revision may be bad, whereas the old one may
+            // still recover.
+            // Test: `slice_that_is_down_ignores_the_limit_unless_the_target_serves_nowhere_yet`.
             true
         } else {
             free > 0
         };
         if may_begin {
             free = free.saturating_sub(1);
-            intact -= usize::from(!slice.is_down());
+            not_down -= usize::from(!slice.is_down());
         } else {
             queue.push(index);
         }
@@ -331,9 +337,11 @@ fn first_created(slices: &[Slice]) -> FirstCreated<'_> {
     times
 }
 
-/// Picks the slice and revision from which missing children are copied: the longest-running
-/// revision that serves, or else the longest-running one, in the slice that has most of its
-/// children. Returns `None` if that is the target.
+/// Picks the slice and revision from which a stopped slice copies its missing LeaderWorkerSets.
+///
+/// Prefers a revision that serves, then the oldest revision, then the slice with the most
+/// LeaderWorkerSets. Returns `None` if the result is the current revision, which is built from the
+/// spec.
 fn copy_source(
     slices: &[Slice],
     all_progress: &[SliceProgress],

@@ -1,4 +1,4 @@
-//! The children of the target revision that a slice lacks.
+//! Finds the LeaderWorkerSets of the current revision that a slice lacks.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -8,18 +8,20 @@ use super::revisions::Revisions;
 use super::state::{Slice, SliceStop};
 use crate::controllers::disaggregatedset::targets::RoleTarget;
 
-/// The creations that must wait for a reason outside the slice. The default defers nothing.
+/// The missing LeaderWorkerSets that this reconcile must not create, for example because their
+/// template was rejected.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DeferredCreations {
     /// The roles whose missing child is not created in this reconcile.
     pub roles: BTreeSet<Arc<str>>,
-    /// The start of the rollout is not announced in this reconcile.
+    /// Whether to omit the `RollingUpdateStarted` event in this reconcile.
     pub suppresses_start_event: bool,
 }
 
 /// Lists the missing children in the order of the spec's roles.
 pub(super) fn missing(slice: &Slice, revisions: &Revisions<'_>) -> Vec<MissingChild> {
-    // The first child of the target begins the rollout, and takes a turn.
+    // Creating the first new LeaderWorkerSet starts the slice's rollout. Do not create it while the
+    // slice is paused or waits for other slices.
     // Test: `only_a_missed_deadline_lets_the_first_new_child_be_created`.
     let may_begin = match slice.stop {
         Some(SliceStop::Paused | SliceStop::AwaitingOtherSlices) => false,
@@ -38,7 +40,8 @@ pub(super) fn missing(slice: &Slice, revisions: &Revisions<'_>) -> Vec<MissingCh
 
 impl MissingChild {
     pub(super) fn new(role: &RoleTarget, revisions: &Revisions<'_>) -> Self {
-        // In a rollout, only the planner's steps add groups.
+        // During a rollout, create the LeaderWorkerSet with 0 replicas. Later rollout steps scale
+        // it up.
         // Test: `rollout_creates_scales_and_deletes_children`.
         let is_rollout = !revisions.old.is_empty();
         Self {

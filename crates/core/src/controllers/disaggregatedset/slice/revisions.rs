@@ -7,19 +7,19 @@ use std::sync::Arc;
 use super::state::{ChildSummary, Slice};
 use crate::model::was_rolled_back;
 
-/// One child per role.
+/// One child LeaderWorkerSet per role name.
 pub(super) type ByRole<'a> = BTreeMap<&'a Arc<str>, &'a ChildSummary>;
 
-/// The children of a slice.
+/// The child LeaderWorkerSets of a slice, grouped by revision.
 pub(super) struct Revisions<'a> {
-    /// Children of the target revision, including terminating ones.
+    /// Children of the target (new) revision, including terminating ones.
     pub target: ByRole<'a>,
     /// The old revisions, newest first.
     pub old: Vec<OldRevision<'a>>,
 }
 
-/// An old revision. Children that are terminating are ignored, because nothing is left to scale or
-/// delete.
+/// The LeaderWorkerSets of an old revision. Terminating ones are omitted, because they need no
+/// scaling or deletion.
 // Tests: `terminating_old_children_are_ignored`, `terminating_old_child_is_not_deleted_again`.
 pub(super) struct OldRevision<'a> {
     pub revision: &'a Arc<str>,
@@ -63,7 +63,8 @@ impl<'a> Revisions<'a> {
         }
     }
 
-    /// Counts the old revisions that are [given up](was_rolled_back), which come first.
+    /// Counts the old revisions that the user has [rolled back](was_rolled_back) from. They are the
+    /// first entries of `old`.
     pub fn rolled_back(&self) -> usize {
         let target = self.target.values().filter_map(|child| child.created).max();
         self.old.partition_point(|old| {
@@ -73,7 +74,6 @@ impl<'a> Revisions<'a> {
         })
     }
 
-    /// Lists the children of all old revisions.
     pub fn old_children(&self) -> impl Iterator<Item = &'a ChildSummary> {
         self.old.iter().flat_map(|old| old.children.iter().copied())
     }

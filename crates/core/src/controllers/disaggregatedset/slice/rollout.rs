@@ -19,29 +19,29 @@ use crate::controllers::disaggregatedset::planner::{
 use crate::controllers::disaggregatedset::sub_roles::SyncRequest;
 use crate::controllers::disaggregatedset::targets::{RoleTarget, ScalingUnit};
 
-/// The message for a rollout that is blocked because a child's readiness is unknown.
 const READINESS_UNKNOWN: &str = "waiting until the readiness of all groups is known";
 
-/// The first thing that a rollout has to do. The variants are in the order of their precedence.
+/// What a slice's rollout must do next. If several variants apply, the first one wins.
 enum RolloutStage<'a> {
-    /// These children of the target revision are missing. Nothing is retired until all exist, so a
-    /// rejected create costs no capacity.
+    /// Create these missing LeaderWorkerSets of the new revision. No old group is removed until all
+    /// exist, so a rejected create costs no availability.
     // Test: `nothing_is_scaled_until_all_target_children_exist`.
     CreateTarget(Vec<MissingChild>),
-    /// A child of the target is terminating, and its replacement needs the same name.
+    /// Wait for a terminating LeaderWorkerSet of the new revision, because its replacement needs
+    /// the same name.
     // Test: `rollout_waits_for_a_terminating_target_child`.
     AwaitDeletion,
-    /// Planning would take too long.
+    /// Report an error, because the slice has too many revisions or roles to plan.
     // Test: `slice_with_too_many_revisions_is_reported_instead_of_planned`.
     TooLarge,
-    /// The labels of these children differ from their recorded sub-role counts, so readiness per
-    /// sub-role is not reliable enough to plan a step.
+    /// First make the pod labels of these children match their sub-role counts. Until they match,
+    /// readiness per sub-role is unreliable.
     // Test: `nothing_is_retired_until_every_group_has_its_sub_role_label`.
     SyncSubRoles(Vec<(&'a ChildSummary, ChildSync)>),
-    /// The cached pods of a child are stale or cannot be read.
+    /// Wait, because the cached pods of a child are stale or cannot be read.
     // Test: `unknown_readiness_blocks_the_rollout`.
     AwaitObservation,
-    /// The planner has decided on this input.
+    /// Carry out the planner's decision. The variant holds the planner's input and result.
     Planned(SliceRollout, Result<RolloutDecision, Violation>),
 }
 
@@ -140,8 +140,8 @@ impl RolloutStage<'_> {
     }
 }
 
-/// Lists the children whose sub-roles have not converged, old ones first. Only the target follows
-/// the sub-roles of the spec.
+/// Lists the children whose sub-role labels or annotations need a change, old revisions first. Old
+/// revisions keep their recorded sub-roles, whatever the spec says.
 // Test: `old_revision_retires_with_its_recorded_sub_roles`.
 fn unsynced_children<'a>(
     slice: &Slice,
@@ -174,19 +174,19 @@ struct RolloutWrites<'a> {
     verdict: SliceVerdict,
     revisions: &'a Revisions<'a>,
     units: &'a [RolloutUnit<'a>],
-    /// `initial-replicas` annotations to write, by child name. Scaling a child moves its entry into
-    /// the same patch.
+    /// `initial-replicas` annotations to write, by child name. If the child is also scaled, the
+    /// annotation is written in that patch instead.
     baselines: BTreeMap<Arc<str>, u64>,
     actions: Vec<SliceAction>,
     events: Vec<SliceEvent>,
     errors: Vec<SliceError>,
 }
 
-/// The scaling of one revision.
+/// The actions that scale the LeaderWorkerSets of one revision.
 #[derive(Default)]
 struct RevisionResize {
     actions: Vec<SliceAction>,
-    /// The units that change, as `role` or `role/subRole`.
+    /// The roles whose replicas change, as `role` or `role/subRole`.
     units: Vec<String>,
 }
 
@@ -207,7 +207,6 @@ impl<'a> RolloutWrites<'a> {
         }
     }
 
-    /// Carries out the planner's decision.
     fn follow(&mut self, rollout: &SliceRollout, decision: Result<RolloutDecision, Violation>) {
         match decision {
             Ok(RolloutDecision::Complete) => self.events.push(SliceEvent::Completed),
@@ -220,7 +219,7 @@ impl<'a> RolloutWrites<'a> {
         }
     }
 
-    /// Retires the active revision and resizes the target.
+    /// Adds the actions and events that scale the old and the new revision to the counts in `step`.
     fn take_step(&mut self, rollout: &SliceRollout, step: &ReplicaStep) {
         let revisions = self.revisions;
         let retiring = step.retiring.and_then(|index| revisions.old.get(index));
@@ -230,8 +229,8 @@ impl<'a> RolloutWrites<'a> {
             None => RevisionResize::default(),
         };
         let in_order = if self.units.iter().any(|unit| unit.key.sub_role.is_some()) {
-            // A sub-role retirement takes several reconciles, in which no step is planned. If the
-            // growth came second and its write failed, it would have to wait for all of them.
+            // With sub-roles, write the scale-up first. A sub-role scale-down takes several
+            // reconciles, and a failed scale-up could not be retried until it ends.
             // Test: `growth_is_written_before_the_retirement_of_sub_roles`.
             [growth.actions, retirement.actions]
         } else {
@@ -252,12 +251,12 @@ impl<'a> RolloutWrites<'a> {
                 revision: old.revision.clone(),
                 roles: retirement.units,
             }),
-            // The other steps exceed no limit that the user has set.
+            // The other steps stay within `maxSurge` and `maxUnavailable`, so they need no warning.
             _ => {}
         }
     }
 
-    /// Scales the children of one revision to `next`, which has one count per unit.
+    /// Scales the children of one revision to `next`, which has one count per role or sub-role.
     fn resize(&mut self, children: &ByRole<'_>, next: &[u64]) -> RevisionResize {
         let mut resize = RevisionResize::default();
         let mut synced_roles = BTreeSet::new();
@@ -326,8 +325,8 @@ impl<'a> RolloutWrites<'a> {
         self.events.push(SliceEvent::Blocked { reason });
     }
 
-    /// Replaces an old child's missing or invalid baseline with its current replicas. For a child
-    /// with sub-roles, the sync does this.
+    /// Sets a missing or invalid `initial-replicas` annotation of an old child to its current
+    /// replicas. Children with sub-roles are repaired by the sub-role sync instead.
     // Test: `missing_baseline_is_repaired_with_an_event`.
     fn repair_old_baselines(&mut self) {
         for child in self.revisions.old_children() {
@@ -342,8 +341,8 @@ impl<'a> RolloutWrites<'a> {
         }
     }
 
-    /// Keeps the target's baselines at the desired replicas. If another update interrupts the
-    /// rollout, they are the only record of this revision's full size.
+    /// Sets the `initial-replicas` annotation of each new child to its desired replicas. If another
+    /// update interrupts the rollout, only this annotation shows the revision's full size.
     // Test: `target_baseline_follows_the_desired_replicas`.
     fn update_target_baselines(&mut self) {
         for child in self.revisions.target.values() {
@@ -362,11 +361,13 @@ impl<'a> RolloutWrites<'a> {
         }
     }
 
-    /// Deletes the revisions that were already retired before this reconcile.
+    /// Deletes the LeaderWorkerSets of old revisions that already had 0 replicas before this
+    /// reconcile.
     fn delete_retired(&mut self) {
         let old = self.revisions.old.as_slice();
-        // Only an old child shows that a rollout is in progress, so the newest revision stays until
-        // the target is ready. Test: `newest_retired_revision_remains_until_completion`.
+        // Keep one old revision until the new one is ready, because only an old LeaderWorkerSet
+        // shows that a rollout is in progress.
+        // Test: `newest_retired_revision_remains_until_completion`.
         let keeps_newest =
             self.verdict != SliceVerdict::Complete && old.iter().all(|old| old.is_retired());
         let deletable = match old {
@@ -378,13 +379,15 @@ impl<'a> RolloutWrites<'a> {
             SliceVerdict::Complete | SliceVerdict::TooLarge
         );
         for revision in deletable.iter().filter(|old| old.is_retired()) {
-            // Claims are deleted only with their child and after the rollout, so the child waits.
+            // If the revision has PVCs to delete, keep it until the rollout completes. The PVCs are
+            // deleted only then, together with their LeaderWorkerSet.
             // Test: `retired_revision_with_deletable_claims_remains_until_completion`.
             if is_in_progress && revision.children.iter().any(|it| it.has_deletable_claims) {
                 continue;
             }
             for child in &revision.children {
-                // A volume claim that the child still owns would be deleted with it.
+                // Keep a LeaderWorkerSet that still owns a PVC, because the garbage collector would
+                // delete the PVC with it.
                 // Test: `retired_child_is_not_deleted_while_it_owns_a_claim`.
                 if !child.awaits_claims {
                     let child = child.name.clone();
@@ -394,7 +397,8 @@ impl<'a> RolloutWrites<'a> {
         }
     }
 
-    /// Orders baselines first, so that a crash cannot leave new replicas with an old baseline.
+    /// Builds the plan. The `initial-replicas` annotations are written first, so that a crash
+    /// cannot leave new replica counts with an outdated annotation.
     // Test: `target_baseline_follows_the_desired_replicas`.
     fn finish(self) -> SlicePlan {
         let baselines = self
@@ -414,7 +418,8 @@ impl<'a> RolloutWrites<'a> {
     }
 }
 
-/// Describes the target's unready roles as `role: ready/replicas`.
+/// Returns the message for a blocked rollout. It lists the roles with unready new groups as
+/// `role: ready/replicas`.
 fn blocked_message(units: &[RolloutUnit<'_>], rollout: &SliceRollout) -> String {
     let waiting: Vec<String> = zip(units, &rollout.roles)
         .filter(|(_, role)| role.is_starting())

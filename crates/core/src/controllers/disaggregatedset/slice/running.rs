@@ -1,4 +1,4 @@
-//! Describes the revisions of a slice, for the decisions about a stopped rollout.
+//! Builds the input for scaling a slice whose rollout is stopped.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,7 +29,8 @@ pub(super) fn by_age<'a>(slice: &'a Slice, revisions: &Revisions<'a>) -> Vec<Rev
     let mut by_role = revisions.target.clone();
     by_role.retain(|_, child| !child.is_terminating);
     if !by_role.is_empty() {
-        // After a rollback, the target is older than the revisions that it replaces.
+        // Insert the current revision by age. After a rollback, it is older than the revisions that
+        // it replaces.
         // Test: `scale_up_uses_the_longest_running_revision_that_serves`.
         let position = list.len() - revisions.rolled_back();
         let revision = &slice.revision;
@@ -54,9 +55,9 @@ pub(super) fn count(
         .flat_map(|role| &role.units)
         .map(|unit| (&unit.key, unit.replicas))
         .collect();
-    // A scale-down applies at once, because a stopped rollout may never end. Only an autoscaler's
-    // scale-down to 0 is deferred, because it would let a broken revision complete without any
-    // group. Test: `autoscaler_cannot_scale_a_stopped_rollout_to_0`.
+    // Apply a scale-down at once, because a stopped rollout may never end. But defer an
+    // autoscaler's scale-down to 0: without groups, a bad revision would count as fully rolled out.
+    // Test: `autoscaler_cannot_scale_a_stopped_rollout_to_0`.
     let desired = |unit: &RolloutUnit<'_>| {
         let replicas = *in_spec.get(&unit.key)?;
         Some(replicas.max(unit.desired.min(1)))
@@ -88,7 +89,7 @@ pub(super) fn count(
     })
 }
 
-/// Checks whether `child` can have groups of a sub-role, or for `None` groups without one.
+/// Checks whether `child` has the given sub-role. For `None`, checks that it has no sub-roles.
 fn has_unit(child: &ChildSummary, sub_role: Option<&str>) -> bool {
     match sub_role {
         Some(name) => child

@@ -12,10 +12,10 @@ use crate::controllers::disaggregatedset::targets::RoleTarget;
 /// The next change of one role.
 enum RoleScaling<'a> {
     Create(MissingChild),
-    /// The child is terminating, and its replacement needs the same name.
+    /// Wait for the terminating LeaderWorkerSet, because its replacement needs the same name.
     // Test: `terminating_child_is_recreated_after_its_deletion`.
     AwaitDeletion,
-    /// The child has no sub-roles, so one patch brings it to these replicas.
+    /// Scale a LeaderWorkerSet without sub-roles to these replicas, in one patch.
     Resize(&'a ChildSummary, u64),
     SyncSubRoles(ChildSync),
 }
@@ -40,7 +40,8 @@ pub(super) fn plan(
         match role {
             RoleScaling::Create(child) => actions.extend(child.create(deferred)),
             RoleScaling::AwaitDeletion => {}
-            // The next rollout measures its retirement against the baseline.
+            // Also update `initial-replicas`, which the next rollout uses as this revision's full
+            // size.
             // Test: `baseline_and_replicas_change_in_one_write`.
             RoleScaling::Resize(child, desired) => actions.extend(child.resize(desired, desired)),
             RoleScaling::SyncSubRoles(sync) => match sync {
@@ -82,7 +83,7 @@ impl RoleScaling<'_> {
     }
 }
 
-/// Requests the sub-roles of the spec, as both the current and the full size.
+/// Builds the request that sets each sub-role's replicas and full size to the values in the spec.
 fn sync_request(role: &RoleTarget) -> SyncRequest {
     let counts = role.sub_role_counts();
     SyncRequest {

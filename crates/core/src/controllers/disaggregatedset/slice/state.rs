@@ -22,30 +22,32 @@ pub struct Slice {
     pub policy: ScaleDownPolicy,
     /// The policy for a scale-up that is requested during a rollout.
     pub scale_up_policy: ScaleUpPolicy,
-    /// The revision label of the target revision.
+    /// The revision label of the target revision, which matches the current spec.
     pub revision: Arc<str>,
     /// The current roles, in the order of the spec.
     pub roles: Vec<RoleTarget>,
-    /// The recorded `maxUnavailable` values, which apply to removed roles.
+    /// The last known `maxUnavailable` of each role, used for roles that were removed from the
+    /// spec.
     pub max_unavailable: Arc<MaxUnavailable>,
     /// The owned children of the slice, of all revisions.
     pub children: Vec<ChildSummary>,
-    /// All groups of the target are ready, but some have not been for `minReadySeconds`. Only a
-    /// rollout reads this, so it is false outside of one.
+    /// Whether all new groups are ready, but some not yet for `minReadySeconds`. Always false
+    /// outside a rollout.
     pub awaits_min_ready: bool,
-    /// The reason why its rollout does not continue for now, if there is one.
+    /// Why the slice's rollout is stopped, if it is.
     pub stop: Option<SliceStop>,
 }
 
-/// The reason why the rollout of a slice is *stopped*: no group is replaced, but the slice is still
-/// scaled, with a revision that serves.
+/// Why the rollout of a slice is *stopped*. A stopped slice replaces no groups, but still follows
+/// changes to `replicas`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SliceStop {
     /// The user has paused the DisaggregatedSet.
     Paused,
-    /// Other slices must finish or recover, or a move must end, before this one begins.
+    /// The slice must not start updating until other slices finish or recover, or until a surge
+    /// eviction ends.
     AwaitingOtherSlices,
-    /// The target is past its progress deadline, or gives way to the old revision.
+    /// The new revision is failing, lacks capacity or has missed its progress deadline.
     AwaitingTarget,
 }
 
@@ -60,45 +62,50 @@ pub struct ChildSummary {
     pub revision: Arc<str>,
     /// The [creation time](state::original_created), which orders the revisions.
     pub created: Option<Timestamp>,
-    /// The child has a deletion timestamp.
+    /// Whether the child has a deletion timestamp.
     pub is_terminating: bool,
-    /// Deleting the child now would delete volume claims that must be retained.
+    /// Whether deleting the child now would delete PVCs that must be retained.
     pub awaits_claims: bool,
-    /// The child has volume claims that are deleted with it after a finished rollout.
+    /// Whether the child has PVCs that are to be deleted with it once a rollout completes.
     pub has_deletable_claims: bool,
     /// `spec.replicas`.
     pub replicas: u64,
     /// Annotation `initial-replicas`; `None` when missing or invalid.
     pub initial: Option<u64>,
-    /// Its groups; `None` while the cache is stale or the groups cannot be read.
+    /// The group counts; `None` while the cache is stale or the groups cannot be read.
     pub counts: Option<ReplicaCounts>,
-    /// Every pod exists and none is bound to a node.
+    /// Whether all pods exist and none is bound to a node.
     pub is_unscheduled: bool,
-    /// A pod has been unschedulable or over quota for at least 60 seconds.
+    /// Whether a pod has been unschedulable or over quota for at least 60 seconds.
     pub has_unschedulable_pod: bool,
-    /// A group has all the capacity that it needs for now, but is not committed yet.
+    /// Whether a group is scheduled but not yet available, for example because it is loading its
+    /// model.
     pub has_loading_group: bool,
-    /// A group occupies capacity although it lacks pods or nodes.
+    /// Whether a group is partially scheduled, and so occupies capacity without being able to
+    /// start.
     pub holds_unused_capacity: bool,
-    /// No child of the target that lacks room could use the nodes or the quota of this one.
+    /// True if shrinking this child would not help any unschedulable new role, because they use
+    /// different nodes and no quota is exceeded.
     pub is_in_other_pool: bool,
-    /// A pod is terminating, and is not stuck in that state.
+    /// Whether a pod is terminating and is expected to exit soon.
     pub has_exiting_pod: bool,
-    /// A group has waited in a queue for at least 60 seconds.
+    /// Whether a group has waited in a queue, such as Kueue's, for at least 60 seconds.
     pub has_queued_group: bool,
-    /// It has replicas, but no group has nodes or has waited 60 seconds for them.
+    /// Whether the child has replicas but no scheduled group, and has waited less than 60 seconds.
     pub awaits_scheduler: bool,
-    /// It or a sub-role has no ready group, but a [newly unready](crate::model::recovery) one, or
-    /// its groups are restarting.
+    /// Whether the role or a sub-role has no ready group but may recover, because it [only just
+    /// became unready](crate::model::recovery) or is restarting.
     pub has_newly_unready_group: bool,
-    /// It is old, cannot serve or has a fix, and the target lacks room that its revision has.
+    /// Whether this old child is down, and its revision occupies capacity that the new revision
+    /// needs.
     pub must_release_capacity: bool,
     /// Sub-role state; `None` if the child neither has nor needs sub-roles.
     pub sub_role_state: Option<Result<SubRoleState, SubRoleCountsError>>,
 }
 
 impl ChildSummary {
-    /// Summarizes the object. The caller adds what it knows about the pods and claims.
+    /// Summarizes the LeaderWorkerSet object. The caller fills in the fields that depend on pods
+    /// and PVCs.
     pub fn new(child: &DsChild) -> Self {
         Self {
             name: child.name().clone(),
@@ -112,8 +119,8 @@ impl ChildSummary {
         }
     }
 
-    /// Returns the action that sets `spec.replicas` and `initial-replicas` outside a rollout step,
-    /// unless both have these values.
+    /// Returns the action that sets `spec.replicas` to `to` and `initial-replicas` to `baseline`,
+    /// or `None` if both already match.
     pub(super) fn resize(&self, to: u64, baseline: u64) -> Option<SliceAction> {
         let (mut initial, mut replicas) = (None, None);
         if self.initial != Some(baseline) {
@@ -146,13 +153,14 @@ impl ChildSummary {
         self.valid_sub_role_state()?.current_counts.as_ref()
     }
 
-    /// Returns the replicas of a sub-role, or for `None` those that belong to no sub-role.
+    /// Returns the replicas of `sub_role`. For `None`, returns the replicas that belong to no
+    /// sub-role.
     pub(super) fn replicas_of(&self, sub_role: Option<&str>) -> u64 {
         SubRoleCounts::part(self.sub_role_replicas(), sub_role, self.replicas)
     }
 
-    /// Returns the groups of a sub-role, or for `None` those that belong to no sub-role. Returns
-    /// `None` while readiness is unknown.
+    /// Returns the group counts of `sub_role`, or of the groups without a sub-role if it is `None`.
+    /// Returns `None` while readiness is unknown.
     pub(super) fn counts_of(&self, sub_role: Option<&str>) -> Option<ReplicaCounts> {
         let whole = self.counts?;
         let counts = match (self.valid_sub_role_state(), sub_role) {
@@ -160,7 +168,8 @@ impl ChildSummary {
             (None, Some(_)) => ReplicaCounts::default(),
             (None, None) => whole,
         };
-        // Groups beyond the replicas are about to be removed, and only `ready` counts those.
+        // Cap the counts at `replicas`, because surplus groups are about to be removed. Only
+        // `ready` still includes them.
         Some(ReplicaCounts {
             committed: counts.committed.min(counts.replicas),
             unready: counts.unready.min(counts.replicas),

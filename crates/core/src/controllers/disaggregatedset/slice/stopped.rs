@@ -1,4 +1,5 @@
-//! Plans one reconcile of a slice whose rollout is [stopped](SliceStop): it is only scaled.
+//! Plans one reconcile of a slice whose rollout is [stopped](SliceStop). The slice is scaled, but
+//! no group is replaced.
 
 use std::iter::zip;
 
@@ -13,13 +14,13 @@ use crate::controllers::disaggregatedset::planner::StoppedSize;
 use crate::controllers::disaggregatedset::sub_roles::{SubRoleCounts, SyncRequest};
 use crate::controllers::disaggregatedset::targets::RoleTarget;
 
-/// The message for a rollout that is stopped by its target.
-const AWAITS_RECOVERY: &str = "the new revision is failing, lacks room or is past its progress \
-                               deadline, so no group is replaced until it recovers";
+/// The event message for a rollout that waits for its new revision to recover.
+const AWAITS_RECOVERY: &str = "the new revision is failing, lacks capacity or is past its \
+                               progress deadline, so no group is replaced until it recovers";
 
 /// The next change of one child.
 enum StoppedChange<'a> {
-    /// The child has no sub-roles, so one patch brings it to this size.
+    /// Scale a LeaderWorkerSet without sub-roles to this size, in one patch.
     Resize(&'a ChildSummary, StoppedSize),
     SyncSubRoles(ChildSync),
 }
@@ -27,11 +28,13 @@ enum StoppedChange<'a> {
 /// The changes that a stopped slice needs.
 struct StoppedScaling<'a> {
     changes: Vec<StoppedChange<'a>>,
-    /// More may be needed once the groups have been observed, for which no watch event is certain.
-    is_unsettled: bool,
+    /// Whether to requeue because the last replica change has not been observed yet. A watch event
+    /// for that is not guaranteed.
+    awaits_observation: bool,
 }
 
-/// Scales the children of all revisions, and creates the missing ones of a rollout that has begun.
+/// Scales the LeaderWorkerSets of all revisions. If the rollout has already started, also creates
+/// the missing ones of the new revision.
 pub(super) fn plan(
     slice: &Slice,
     revisions: &Revisions<'_>,
@@ -40,8 +43,9 @@ pub(super) fn plan(
 ) -> SlicePlan {
     let units = units::list(slice, revisions);
     let by_age = running::by_age(slice, revisions);
-    // Such a slice cannot be scaled. Without the error, it would be requeued forever, and the user
-    // would not learn why. Test: `stopped_slice_with_too_many_revisions_is_only_reported`.
+    // Report an error if the slice is too large to plan. Otherwise it would be requeued forever
+    // without explanation.
+    // Test: `stopped_slice_with_too_many_revisions_is_only_reported`.
     if units::is_too_large(by_age.len(), units.len()) {
         return SlicePlan {
             verdict: SliceVerdict::TooLarge,
@@ -68,7 +72,7 @@ pub(super) fn plan(
         SliceVerdict::Blocked
     } else {
         SliceVerdict::Scaling {
-            is_unfinished: scaling.is_unsettled || stop == SliceStop::AwaitingOtherSlices,
+            is_unfinished: scaling.awaits_observation || stop == SliceStop::AwaitingOtherSlices,
         }
     };
 
@@ -103,8 +107,9 @@ fn assess<'a>(
     revisions: &[RevisionChildren<'a>],
     units: &[RolloutUnit<'_>],
 ) -> StoppedScaling<'a> {
-    // Readiness per sub-role is reliable only once the labels match the recorded counts. Until
-    // then, no role is scaled. Test: `no_role_is_scaled_until_every_group_has_its_sub_role_label`.
+    // Scale no role until the pods' sub-role labels match the recorded counts. Before that,
+    // readiness per sub-role is unreliable.
+    // Test: `no_role_is_scaled_until_every_group_has_its_sub_role_label`.
     let unsynced: Vec<_> = revisions
         .iter()
         .flat_map(|revision| revision.by_role.values())
@@ -117,7 +122,7 @@ fn assess<'a>(
         Some(_) | None => {
             return StoppedScaling {
                 changes: unsynced,
-                is_unsettled: true,
+                awaits_observation: true,
             };
         }
     };
@@ -153,11 +158,12 @@ fn assess<'a>(
     }
     StoppedScaling {
         changes,
-        is_unsettled: !running.is_settled(),
+        awaits_observation: !running.is_observed(),
     }
 }
 
-/// Requests the current size. Only the target follows the sub-roles of the spec.
+/// Builds a sub-role request that keeps the current replicas. Only the new revision gets the
+/// sub-roles of the spec.
 fn sync_request(slice: &Slice, child: &ChildSummary) -> SyncRequest {
     if child.revision != slice.revision {
         return SyncRequest::default();

@@ -4,15 +4,15 @@ use super::actions::{SliceAction, SliceError};
 use super::state::ChildSummary;
 use crate::controllers::disaggregatedset::sub_roles::{SyncRequest, SyncResult, sync};
 
-/// The result of syncing one child.
+/// What a child needs so that its sub-role labels and counts match the request.
 pub(super) enum ChildSync {
     /// The child neither has nor needs sub-roles.
     NoSubRoles,
     /// Labels and counts match the request.
     Converged,
-    /// The sync continues with this action.
+    /// This action is the next change to the labels or counts.
     Write(Box<SliceAction>),
-    /// The sync continues once the child's pods or its workload controller have caught up.
+    /// Wait until the child's cached pods, or its StatefulSet or Deployment, have caught up.
     Wait,
     /// The sub-role annotations are invalid.
     Invalid(SliceError),
@@ -26,7 +26,8 @@ pub(super) fn sync_child(
 ) -> ChildSync {
     let result = match &child.sub_role_state {
         None => return ChildSync::NoSubRoles,
-        // The groups' labels are unknown or stale, so the sync could pick the wrong groups.
+        // Wait while the cached pods are stale or unreadable, because the wrong groups could be
+        // relabeled.
         // Test: `unknown_readiness_blocks_sub_role_changes`.
         Some(_) if child.counts.is_none() => return ChildSync::Wait,
         Some(Ok(state)) => sync(state, request),

@@ -14,13 +14,13 @@ use crate::controllers::disaggregatedset::planner::{
 use crate::controllers::disaggregatedset::sub_roles::SubRoleCounts;
 use crate::controllers::disaggregatedset::targets::{RoleLimits, ScalingUnit, UnitTarget};
 
-/// A [unit](ScalingUnit) of any revision, which the planner treats as a role.
+/// A sub-role, or a role without sub-roles, of any revision. The planner treats both as roles.
 pub(super) struct RolloutUnit<'a> {
     pub key: ScalingUnit,
     /// Desired replicas; 0 if it was removed from the spec.
     pub desired: u64,
     pub limits: RoleLimits,
-    /// The child of the target revision, if that can have groups of this unit.
+    /// The new revision's LeaderWorkerSet, if it can have groups of this role or sub-role.
     target: Option<&'a ChildSummary>,
 }
 
@@ -85,7 +85,8 @@ pub(super) fn planner_input(
     let mut old = Vec::new();
     let mut shared_children = Vec::new();
     for (index, revision) in revisions.old.iter().enumerate() {
-        // The unready groups of a revision that is given up go even if they may be serving.
+        // In a revision that was rolled back, do not protect unready groups, even if their leader
+        // is Ready.
         let old_counts = |mut counts: ReplicaCounts| {
             if index < rolled_back {
                 counts.leader_only_ready = LeaderOnlyReadyGroups::default();
@@ -145,7 +146,8 @@ pub(super) fn sub_role_counts(
 impl RolloutUnit<'_> {
     fn role_state(&self) -> Option<RoleState> {
         let target = self.counts_in(self.target)?;
-        // Sub-roles share the child, so its unschedulable pod may belong to another one.
+        // Sub-roles share a LeaderWorkerSet. Attribute its unschedulable pods only to sub-roles
+        // that have unavailable groups.
         let is_starting = target.committed < target.replicas;
         Some(RoleState {
             desired: self.desired,
@@ -213,7 +215,8 @@ fn removed_roles<'a>(slice: &Slice, revisions: &Revisions<'a>) -> BTreeSet<&'a A
     roles
 }
 
-/// Checks whether an old child of `role` has no sub-roles. It retires as a unit of its own.
+/// Checks whether an old child of `role` has no sub-roles. The planner scales it down separately
+/// from the role's sub-roles.
 fn has_old_child_without_sub_roles(revisions: &Revisions<'_>, role: &Arc<str>) -> bool {
     revisions
         .old

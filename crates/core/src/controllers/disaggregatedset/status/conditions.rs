@@ -24,34 +24,36 @@ use crate::status::message::{MAX_SENTENCES, sentences, with_detail, with_effect}
 use crate::status::progress::exceeded;
 use crate::status::state::{SetFacts, SetState};
 
-/// The number of children whose reports fit into a message.
+/// The maximum number of children that one condition message quotes.
 const MAX_CHILD_REPORTS: usize = 3;
 
 /// The status and detail of a condition. `None` removes the condition.
 type DsCondition = Option<(&'static str, ConditionDetail)>;
 
-/// The reasons for which a DisaggregatedSet differs from its spec.
+/// Why a DisaggregatedSet differs from its spec. Its conditions are derived from this.
 ///
 /// For example, if a new child exceeds a quota, `pending` names the role that lacks groups and
 /// `failure` repeats the child's `ReplicaFailure`. `Progressing`, `Reconciling` and
 /// `ReplicaFailure` are then True. Once the progress deadline passes, `expired` and `stalled` are
 /// set as well: `Progressing` becomes False, and `Stalled` replaces `Reconciling`.
 pub(super) struct DsHealth {
-    /// The reason for which the rollout waits. `None` means that it is complete.
+    /// What the rollout is waiting for; `None` if it is complete.
     pending: Option<ConditionDetail>,
-    /// A write of this controller, or of a target child's controller, failed.
+    /// Set if a write failed, either in this controller or for a LeaderWorkerSet of the current
+    /// revision.
     failure: Option<ConditionDetail>,
-    /// The progress deadline has passed.
+    /// Set if the progress deadline has passed.
     expired: Option<ConditionDetail>,
-    /// The rollout is not expected to finish without the user's help.
+    /// Set if the rollout is not expected to finish without the user's help.
     stalled: Option<ConditionDetail>,
     /// The next `status.rolloutProgress`.
     pub progress: Option<RolloutProgress>,
 }
 
 impl DsHealth {
-    /// Combines the counts in `entries` with the conditions of the target's children. This
-    /// controller's own `failure` and `stalled` take precedence over theirs.
+    /// Derives the set's health from the role counts in `entries` and the conditions of the current
+    /// revision's children. The `failure` and `stalled` arguments take precedence over the
+    /// children's conditions.
     pub fn assess(
         snapshot: &DsSnapshot,
         entries: &[ReplicaStatus],
@@ -63,9 +65,11 @@ impl DsHealth {
     ) -> Self {
         let stalled = stalled.or_else(|| child_condition(snapshot, STALLED));
         let child_failure = child_condition(snapshot, REPLICA_FAILURE);
-        // Pods that fail would not start in place either, so the remedy would only cause an outage.
+        // If new pods are failing, omit the advice to raise `maxUnavailable`. More capacity would
+        // not fix them, so following it would only cause an outage.
         let remedy = remedy.filter(|_| child_condition(snapshot, PODS_FAILING).is_none());
-        // Matching counts do not complete a rollout while it is stalled or a child fails.
+        // Even if all counts match the spec, the rollout is not complete while it is stalled or a
+        // child reports `ReplicaFailure`.
         let pending = pending(snapshot, entries, desired)
             .map(|detail| with_child_reports(detail, snapshot, remedy))
             .or_else(|| awaiting_min_ready(snapshot, entries))
@@ -78,7 +82,8 @@ impl DsHealth {
         };
         let failure = failure.or(child_failure.map(|detail| with_remedy(detail, remedy)));
 
-        // A set without replicas waits for no group, but its missed deadline must stay in force.
+        // Keep tracking a missed deadline while old children exist. Otherwise scaling to 0 would
+        // count as completion, and resume the stopped rollout.
         let is_stopped = snapshot.has_old_children() && timing::is_past_deadline(snapshot, now);
         let progress = timing::track(snapshot, pending.is_none() && !is_stopped, now);
         let mut expired = None;
@@ -101,14 +106,15 @@ impl DsHealth {
         match (&self.expired, &self.pending) {
             (Some(expired), _) => Some(("False", expired.clone())),
             (None, Some(pending)) => Some(("True", pending.clone())),
-            // As in upstream, the condition is added when it first becomes True.
+            // Do not add `Progressing=False` unless the condition already exists. This matches the
+            // upstream Go controller.
             (None, None) => find(stored, PROGRESSING).map(|_| ("False", all_roles_ready())),
         }
     }
 
     fn available(&self, stored: &[Condition]) -> DsCondition {
         match &self.pending {
-            // The state then replaces the reason and the message.
+            // `report_state` later replaces this reason and message with the set's overall state.
             Some(pending) if has_been_available(stored) => Some(("False", pending.clone())),
             Some(pending) => Some(("Unknown", pending.clone())),
             None => Some(("True", all_roles_ready())),
@@ -116,8 +122,8 @@ impl DsHealth {
     }
 
     fn reconciling(&self) -> DsCondition {
-        // kstatus, the health check of Flux and Helm, stops at the first of Reconciling and Stalled
-        // that is True, so they are exclusive.
+        // Omit `Reconciling` while `Stalled` is True. kstatus, the health check of Flux and Helm,
+        // reads only whichever of the two comes first.
         if self.stalled.is_some() {
             return None;
         }
@@ -134,15 +140,17 @@ pub(super) fn conditions(
 ) -> Vec<Condition> {
     let stored = &snapshot.ds.status.conditions;
     let generation = snapshot.ds.meta.generation;
-    // The groups of old revisions may still be serving, so all children count.
+    // Report these conditions from all children, because the groups of old revisions may still be
+    // serving.
     let node_lost = first_condition(snapshot.children.list.iter(), NODE_LOST);
     let stuck = first_condition(snapshot.children.list.iter(), PODS_STUCK);
     let delayed = first_condition(snapshot.children.list.iter(), RECREATION_DELAYED);
     let surge_eviction = match blocked_surge_eviction(snapshot) {
-        Some((_, held_up)) => Some(held_up),
+        Some((_, blocked)) => Some(blocked),
         None => first_condition(snapshot.children.list.iter(), SURGE_EVICTION),
     };
-    // The failure of an old child must not be reported for the rollout that fixes it.
+    // Report `PodsFailing` only for the current revision, so that an old failure is not blamed on
+    // the rollout that fixes it.
     let failing = first_condition(snapshot.target_children(), PODS_FAILING);
     let mut conditions = stored.clone();
     for (kind, desired) in [
@@ -170,7 +178,7 @@ pub(super) fn conditions(
     conditions
 }
 
-/// Returns the state of a set with these role `entries`, and reports it in `conditions`.
+/// Returns the value of `status.state`, and updates `conditions` to match it.
 pub(super) fn report_state(
     snapshot: &DsSnapshot,
     entries: &[ReplicaStatus],
@@ -178,20 +186,22 @@ pub(super) fn report_state(
     conditions: &mut Vec<Condition>,
     now: Timestamp,
 ) -> String {
-    // An old child that lacks room is no cause while the rollout replaces it.
+    // Ignore unschedulable pods of old children, because the rollout replaces them. They count only
+    // while it is paused.
     let children = snapshot.children.list.iter();
     let needed = children.filter(|child| snapshot.is_paused() || snapshot.is_target(child));
     let unschedulable =
         child_report(needed, PROGRESSING, UNSCHEDULABLE).map(|it| with_remedy(it, remedy));
-    let held_up = blocked_surge_eviction(snapshot);
+    let blocked = blocked_surge_eviction(snapshot);
     let facts = SetFacts {
         is_scaled_to_zero: entries.iter().all(|it| it.desired_replicas == Some(0)),
-        // A group is available only if its revision has a ready group of every role.
+        // One available group is enough, because a group counts as available only if its revision
+        // has a ready group of every role.
         is_serving: entries.iter().any(|it| it.available_replicas > 0),
         is_first_start: false,
         is_rolling_out: snapshot.has_old_children(),
         awaits_returning_group: false,
-        cause_of_child: held_up
+        cause_of_child: blocked
             .as_ref()
             .map(|(state, it)| (*state, it.message.as_str())),
         is_node_lost: snapshot.children.list.iter().any(|child| {
@@ -203,8 +213,8 @@ pub(super) fn report_state(
     facts.report(conditions, snapshot.ds.meta.generation, now)
 }
 
-/// Returns the state and the condition `SurgeEviction` of a child that
-/// [awaits a returning group](SetFacts::awaits_returning_group) which has a problem.
+/// Finds an available child whose replacement of an evicted group has a problem, such as
+/// unschedulable pods. Returns that child's state and its `SurgeEviction` condition.
 fn blocked_surge_eviction(snapshot: &DsSnapshot) -> Option<(SetState, ConditionDetail)> {
     snapshot.target_children().find_map(|child| {
         find_true(&child.lws.status.conditions, AVAILABLE)?;
@@ -272,8 +282,8 @@ fn pending(
     ))
 }
 
-/// Lists the leaders of the groups that are not ready during a rollout. Old groups come first,
-/// because a new group may only be loading.
+/// Lists the leader names of the unready groups during a rollout. Old groups come first, because an
+/// unready new group may just be starting.
 fn awaited_groups(snapshot: &DsSnapshot) -> Vec<Arc<str>> {
     if !snapshot.has_old_children() {
         return Vec::new();
@@ -289,7 +299,8 @@ fn awaited_groups(snapshot: &DsSnapshot) -> Vec<Arc<str>> {
         .collect()
 }
 
-/// Names the roles whose groups have not all been ready for `minReadySeconds`.
+/// Returns a message that names the roles with ready groups that are still waiting for
+/// `minReadySeconds`, if there are any.
 fn awaiting_min_ready(snapshot: &DsSnapshot, entries: &[ReplicaStatus]) -> Option<ConditionDetail> {
     let spec = &snapshot.ds.spec;
     let roles = list(entries, |entry| {
@@ -342,10 +353,10 @@ fn list(
     Some(items.join(", "))
 }
 
-/// Appends the report of a child of the target revision whose pods the scheduler cannot place, or
-/// that wait for something else, or else those of the children that have lost a group.
+/// Appends the children's own explanations to the message in `detail`. Prefers a child with
+/// unschedulable or waiting pods, and otherwise quotes the children that have lost a group.
 ///
-/// They replace the counts in `detail` if the message would be too long with the `remedy`.
+/// If the message would be too long together with `remedy`, the explanations replace it instead.
 fn with_child_reports(
     detail: ConditionDetail,
     snapshot: &DsSnapshot,
@@ -376,8 +387,8 @@ fn with_remedy(detail: ConditionDetail, remedy: Option<&str>) -> ConditionDetail
     ConditionDetail::new(&detail.reason, format!("{cause}. {remedy}"))
 }
 
-/// Returns the reports of the first few children that name their unready groups, if the set has
-/// been available. During a rollout, [`awaited_groups`] names them instead.
+/// Quotes the `Reconciling` conditions of the first few children, which name their unready groups.
+/// Returns nothing during a rollout, or if the set has never been available.
 fn lost_groups(snapshot: &DsSnapshot) -> Vec<ConditionDetail> {
     if snapshot.has_old_children() || !has_been_available(&snapshot.ds.status.conditions) {
         return Vec::new();
@@ -389,13 +400,14 @@ fn lost_groups(snapshot: &DsSnapshot) -> Vec<ConditionDetail> {
         .collect()
 }
 
-/// Finds a True condition on a child of the target revision. Old children do not count, because
-/// their failure must not be reported for the rollout that fixes it.
+/// Finds a True condition of type `kind` on a child of the current revision. Old children are
+/// ignored, so that their failure is not blamed on the rollout that fixes it.
 fn child_condition(snapshot: &DsSnapshot, kind: &str) -> Option<ConditionDetail> {
     let current = snapshot.target_children().filter(|child| {
         !child.is_terminating() && child.lws.status.observed_generation >= child.lws.meta.generation
     });
-    // A spare group that a quota rejects takes nothing from the set.
+    // Ignore an available child that is only adding a surge group for an eviction. If a quota
+    // rejects that group, the set loses nothing.
     let is_available_during_surge_eviction = |child: &DsChild| {
         child.lws.has_surge_eviction()
             && find_true(&child.lws.status.conditions, AVAILABLE).is_some()
@@ -413,7 +425,8 @@ fn first_condition<'a>(
     children.find_map(|child| quote_condition(child, kind))
 }
 
-/// Quotes the first condition of type `kind` that is True with this `reason`.
+/// Returns the first child's condition of type `kind` that is True with this `reason`, prefixed
+/// with the child's name.
 fn child_report<'a>(
     children: impl Iterator<Item = &'a DsChild>,
     kind: &str,
@@ -423,7 +436,8 @@ fn child_report<'a>(
     reports.find(|report| report.reason == reason)
 }
 
-/// Returns the condition of type `kind` of `child`, with the child's name, if it is True.
+/// Returns `child`'s condition of type `kind` if it is True, with the child's name prefixed to the
+/// message.
 fn quote_condition(child: &DsChild, kind: &str) -> Option<ConditionDetail> {
     let found = find_true(&child.lws.status.conditions, kind)?;
     let message = format!("LeaderWorkerSet {}: {}", child.name(), found.message);
@@ -446,8 +460,8 @@ fn assignment(snapshot: &DsSnapshot) -> DsCondition {
     }
 }
 
-/// Checks that each active group has a valid sub-role: one of the spec for the target revision, and
-/// one that still has replicas for an old revision.
+/// Checks that each active group has a valid sub-role label. In the current revision, the sub-role
+/// must be in the spec. In an old revision, it must still have replicas.
 fn is_assigned(snapshot: &DsSnapshot, child: &DsChild) -> bool {
     let recorded = sub_roles::recorded_replicas(child).unwrap_or_default();
     let is_valid = |label: &str| {

@@ -33,21 +33,21 @@ fn failed_write(
 ) -> Option<ConditionDetail> {
     let failure = outcome.failure.as_ref()?;
     let step = outcome.first_failed(&plan.plan.steps)?;
-    // The groups do not depend on the history, so this failure must not show in the conditions that
-    // deployment tools wait for.
+    // Do not report a failed ControllerRevision write. The groups do not depend on it, and
+    // deployment tools would treat the condition as a failed rollout.
     if step.purpose == Some(Purpose::DsHistory) {
         return None;
     }
     let is_transient = matches!(failure.kind, ErrorKind::Unknown | ErrorKind::Throttled);
     let stored = find_true(&snapshot.ds.status.conditions, REPLICA_FAILURE);
-    // The message of a transient error can differ on each retry, and each status write would
-    // trigger the next retry.
+    // Keep the stored message for a transient error. Its text can change on each retry, and each
+    // status write would trigger another retry.
     if is_transient && let Some(stored) = stored {
         return Some(ConditionDetail::new(&stored.reason, &stored.message));
     }
     let (reason, verb) = match step.purpose {
         Some(Purpose::DsCreate) => ("FailedCreate", "create"),
-        // The object exists, so only an error that a retry cannot fix is worth reporting.
+        // Report a failed update only if the error is not transient.
         Some(Purpose::DsUpdate | Purpose::DsAnnotations) if !is_transient => {
             ("FailedUpdate", "update")
         }

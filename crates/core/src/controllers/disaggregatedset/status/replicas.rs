@@ -23,9 +23,9 @@ struct ReportedCounts {
 
 /// Builds the status of every role, in spec order.
 ///
-/// A group is available only if its revision can [serve](serving_children). For example, with 2 old
-/// and 1 new ready prefill group and no ready new decode group, prefill has 3 ready groups, of
-/// which 2 are available.
+/// A group is available only if its revision has a ready group of every role. For example, prefill
+/// has 2 old and 1 new ready group, but no new decode group is ready. Prefill then has 3 ready
+/// groups, of which 2 are available.
 pub(super) fn role_statuses(
     snapshot: &DsSnapshot,
     desired: &[DesiredRole],
@@ -90,8 +90,8 @@ pub(super) fn existing(
     Some(sum(snapshot, &snapshot.children.list, role, sub_role, now)?.replicas)
 }
 
-/// Resolves the rollout limits, with 0 in place of unknown replica counts, so that the minimums of
-/// the other roles can still be reported.
+/// Resolves the rollout limits, treating unknown replica counts as 0, so that
+/// `minAvailableReplicas` can still be reported for the other roles.
 fn targets_or_zero(snapshot: &DsSnapshot, desired: &[DesiredRole]) -> Vec<RoleTarget> {
     let mut desired = desired.to_vec();
     for role in &mut desired {
@@ -117,7 +117,8 @@ fn stored(snapshot: &DsSnapshot, role: &str, sub_role: Option<&str>) -> Option<R
     }
 }
 
-/// Lists the children whose slice and revision [serve](revision_serves).
+/// Lists the children whose revision can serve in their slice, because every required role has a
+/// ready group there.
 fn serving_children<'a>(
     snapshot: &'a DsSnapshot,
     desired: &[DesiredRole],
@@ -155,7 +156,8 @@ fn serving_children<'a>(
     revisions.into_values().flatten().collect()
 }
 
-/// Adds up the `children` of `role`. Returns `None` if the groups of one cannot be read.
+/// Sums the group counts of `role` over `children`. Returns `None` if a child's groups cannot be
+/// read.
 fn sum<'a>(
     snapshot: &DsSnapshot,
     children: impl IntoIterator<Item = &'a DsChild>,
@@ -183,12 +185,13 @@ fn count(
     sub_role: Option<&str>,
     now: Timestamp,
 ) -> Option<ReportedCounts> {
-    // The groups of such a child stop, but its status no longer changes.
+    // Count no groups for a deleted child that is held by another program's finalizer. Its pods are
+    // stopping, but its status is no longer updated.
     if child.lws.meta.stalls_collection() {
         return Some(ReportedCounts::default());
     }
-    // Groups of an old revision lose their sub-role label before they stop, but still count for the
-    // role.
+    // Use the child's status for the role's total if it is old or has no sub-roles. Old groups lose
+    // their sub-role label before they stop, but must still be counted.
     let is_old = !snapshot.is_target(child);
     if sub_role.is_none() && (is_old || !snapshot.has_sub_roles(child)) {
         let status = &child.lws.status;
@@ -201,7 +204,8 @@ fn count(
     }
     let mut counts = ReportedCounts::default();
     for group in &snapshot.observation(child)?.groups {
-        // A ReplicaSet has already replaced a leader that is terminating or finished.
+        // With Hash identity, skip a terminating or finished leader, because its ReplicaSet has
+        // already replaced it.
         let is_replaced = group.leader.is_hash() && !group.view().is_active();
         let is_member = group
             .sub_role()

@@ -27,7 +27,8 @@ pub(super) fn status_step(
     if status == scaler.status {
         return None;
     }
-    // A concurrent write to /scale must not delay the status that the autoscaler reads.
+    // Check only the UID, not the `resourceVersion`, so that an autoscaler's concurrent write to
+    // `/scale` cannot make this patch conflict.
     let precondition = Precondition::same_object(&scaler.meta);
     let target = Target::of(Kind::RoleScaler, &scaler.meta);
     let intent = Intent::patch_status(target, precondition, scaler_status_patch(&status));
@@ -57,7 +58,8 @@ pub(super) fn scaler_status(
     }
 }
 
-/// Selects only leader pods, so that an autoscaler sees one pod per replica.
+/// Returns the label selector for the scaler's status. It selects only leader pods, so that an
+/// autoscaler sees one pod per replica.
 pub(super) fn selector(ds: &str, unit: &ScalingUnit) -> String {
     let mut selector = format!(
         "{}={ds},{}={},{}=0",

@@ -452,7 +452,7 @@ fn progressing_repeats_the_report_of_a_child_with_unschedulable_pods() {
         ("old", "GroupUnschedulable", false),
     ] {
         let mut report = condition("Progressing", "True", reason, 1);
-        report["message"] = json!("no room");
+        report["message"] = json!("no capacity");
         let child = patched(
             &sized(0, revision, "a", ChildCounts::all(2).ready(1)),
             json!({"status": {"conditions": [report]}}),
@@ -460,7 +460,7 @@ fn progressing_repeats_the_report_of_a_child_with_unschedulable_pods() {
         let spec = json!({"roles": [role("a", json!({}))]});
         let status = status(spec, json!({}), vec![child]);
         let message = &find(&status, "Progressing").unwrap().message;
-        assert_eq!(message.ends_with(": no room"), is_repeated, "{message}");
+        assert_eq!(message.ends_with(": no capacity"), is_repeated, "{message}");
     }
 }
 
@@ -559,7 +559,7 @@ fn available_has_the_state_and_the_cause_of_a_child() {
 }
 
 #[test]
-fn available_set_shows_what_holds_up_a_move_if_its_child_does() {
+fn available_set_reports_what_blocks_the_surge_eviction_of_a_child() {
     let surge_eviction = |role, state, reason| {
         let conditions = [
             condition("Available", "True", "AllGroupsReady", 1),
@@ -587,6 +587,16 @@ fn available_set_shows_what_holds_up_a_move_if_its_child_does() {
         let quoted = find_true(&status.conditions, "SurgeEviction").unwrap();
         assert_eq!(quoted.reason, reason, "{of_child}");
     }
+}
+
+#[test]
+fn ds_drops_the_old_name_of_the_surge_eviction_condition() {
+    let conditions_from = |stored: Value| {
+        let spec = json!({"roles": [role("a", json!({}))]});
+        status(spec, stored, vec![ready("new", "a", 2)]).conditions
+    };
+    let stored = json!({"conditions": [condition("Moving", "True", "FinishingMove", 1)]});
+    assert_eq!(conditions_from(stored), conditions_from(json!({})));
 }
 
 #[test]

@@ -6,10 +6,11 @@ use std::sync::Arc;
 use super::counts::{SubRoleCounts, assign_sticky};
 use super::state::{LabeledGroup, SubRoleState};
 
-/// Assigns the groups that remain at `counts`, changing as few labels as `ready_floor` allows.
+/// Chooses a sub-role for each group that remains after scaling to `counts`. Changes as few labels
+/// as possible, while each sub-role keeps its `ready_floor` (minimum ready groups).
 ///
-/// Groups that are [ready and remain](LabeledGroup::is_ready_and_remains) are assigned first, so
-/// that one of the others changes its sub-role or is left without one.
+/// Ready groups are assigned first, so an unready group is the first to be relabeled or left
+/// without a sub-role.
 // Test: `unready_groups_do_not_block_a_change_of_counts`.
 pub(super) fn assign(
     state: &SubRoleState,
@@ -25,9 +26,12 @@ pub(super) fn assign(
             .map(|(_, group)| u64::from(group.sub_role.as_deref() == Some(name)))
             .sum()
     };
-    // Each round distributes the remaining ready groups up to a limit per sub-role. In order of
-    // priority: keep each sub-role serving, meet its floor, keep the labels of ready groups, keep
-    // those of the others, and fill the rest.
+    // Distribute the ready groups in five passes, each up to a limit per sub-role:
+    // 1. Keep one ready group in each sub-role.
+    // 2. Meet each sub-role's `ready_floor`.
+    // 3. Keep the current labels of ready groups.
+    // 4. Keep the current labels of unready groups.
+    // 5. Fill the remaining replicas.
     let rounds = [
         ready_floor.map(|_, floor| floor.min(1)),
         ready_floor.clone(),

@@ -33,7 +33,8 @@ pub enum SubRoleCountsError {
 }
 
 impl SubRoleCounts {
-    /// Returns the plan that removes all sub-roles: every group is listed under the empty name.
+    /// Returns the `subrole-plan` value that requests the removal of all sub-roles. It lists every
+    /// group under the empty name.
     pub fn removal_plan(replicas: u64) -> Self {
         Self([("".into(), replicas)].into())
     }
@@ -47,7 +48,8 @@ impl SubRoleCounts {
             serde_json::from_str(value).map_err(|_| SubRoleCountsError::Malformed)?;
         if counts.len() > MAX_NAMES {
             counts.retain(|_, count| *count > 0);
-            // Leave room for the names in the spec, which the next write adds back.
+            // Allow only half the limit, because the next write adds back the sub-roles of the
+            // spec.
             if counts.len() > MAX_NAMES / 2 {
                 return Err(SubRoleCountsError::TooManyNames);
             }
@@ -65,8 +67,8 @@ impl SubRoleCounts {
         Ok(counts)
     }
 
-    /// Parses a `subrole-plan` annotation into its counts and its optional ready floor. The value
-    /// is either the counts alone or `{"counts":…,"readyFloor":…}`.
+    /// Parses a `subrole-plan` annotation into the replicas and, optionally, the minimum ready
+    /// groups per sub-role. The value is either the counts alone or `{"counts":…,"readyFloor":…}`.
     pub fn parse_plan(value: &str) -> Result<(Self, Option<Self>), SubRoleCountsError> {
         let plan: serde_json::Value =
             serde_json::from_str(value).map_err(|_| SubRoleCountsError::Malformed)?;
@@ -121,8 +123,8 @@ impl SubRoleCounts {
         self.0.iter_mut()
     }
 
-    /// Returns the part of a child's `total` that belongs to a sub-role, or for `None` to no
-    /// sub-role. `counts` is the child's annotation, if it has one.
+    /// Returns how many of a child's `total` groups belong to `sub_role`, or to no sub-role if it
+    /// is `None`. `counts` is `None` for a child without sub-roles.
     pub fn part(counts: Option<&Self>, sub_role: Option<&str>, total: u64) -> u64 {
         match (counts, sub_role) {
             (Some(counts), Some(name)) => counts.get(name),
@@ -186,8 +188,8 @@ pub fn distribute(counts: &SubRoleCounts, total: u64) -> SubRoleCounts {
     fitted
 }
 
-/// Maps the current label of each group to a new one, changing as few as `counts` allows. Surplus
-/// groups get `None`.
+/// Assigns a sub-role to each group so that the totals match `counts`, keeping a group's current
+/// label where possible. Surplus groups get `None`.
 pub fn assign_sticky<'a>(
     groups: impl IntoIterator<Item = Option<&'a Arc<str>>>,
     counts: &SubRoleCounts,

@@ -1,22 +1,25 @@
-//! The `original-deletion-cost` annotation.
+//! Reads and writes the `original-deletion-cost` annotation, which saves a leader's pod deletion
+//! cost while a scale-down overrides it.
 
 use lws_api::names::ds_annotation::ORIGINAL_DELETION_COST;
 
 use crate::model::Pod;
 
-/// The deletion cost that a leader had before it was marked for removal.
+/// The pod deletion cost that a leader had before a sub-role scale-down lowered it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SavedCost<'a> {
     /// The leader had no deletion cost.
     Unset,
-    /// The cost applies only while the leader has its scheduling gate.
+    /// The leader had the temporary cost of a gated leader. It is restored only if the leader still
+    /// has its scheduling gate.
     WhileGated,
     /// The text of the leader's annotation, which need not be a valid number.
     Value(&'a str),
 }
 
 impl<'a> SavedCost<'a> {
-    /// Returns `None` if `leader` is not marked.
+    /// Reads the saved cost of `leader`. Returns `None` if it has no `original-deletion-cost`
+    /// annotation.
     pub fn read(leader: &'a Pod) -> Option<Self> {
         match leader.meta.annotation(ORIGINAL_DELETION_COST) {
             "" => None,

@@ -37,37 +37,37 @@ pub struct SubRoleState {
     pub current_counts: Option<SubRoleCounts>,
     /// Annotation `initial-subrole-replicas`: each sub-role's full size.
     pub baseline: Option<SubRoleCounts>,
-    /// The *sub-role plan*: the counts after a scale-down that is in progress. They are recorded
-    /// before it starts, in the annotation `subrole-plan` or the older `subrole-scale-plan`.
+    /// The replicas per sub-role after the scale-down that is in progress. They are recorded before
+    /// it starts, in the annotation `subrole-plan` or the older `subrole-scale-plan`.
     pub plan: Option<SubRoleCounts>,
-    /// The *ready floor*: the ready groups that each sub-role keeps under the plan, if the plan
-    /// records them.
+    /// The minimum number of ready groups that each sub-role keeps during that scale-down, if
+    /// `subrole-plan` records it.
     pub ready_floor: Option<SubRoleCounts>,
-    /// The child has Hash identity, so a ReplicaSet chooses the groups to remove.
+    /// Whether the child has Hash identity, so that a ReplicaSet chooses the groups to remove.
     pub is_hash: bool,
-    /// Groups whose leader is *marked*: it has the lowest pod deletion cost, so that its ReplicaSet
-    /// removes it first.
+    /// The keys of the groups whose leader was given the lowest pod deletion cost, so that its
+    /// ReplicaSet removes it first.
     pub marked: BTreeSet<u64>,
-    /// Ready groups that a rollout cannot rely on yet, because of `minReadySeconds`.
+    /// The keys of the groups that are ready, but not yet for `minReadySeconds`.
     pub not_yet_available: BTreeSet<u64>,
-    /// The child and its leader StatefulSet or Deployment have observed `spec.replicas`.
+    /// Whether the child and its leader StatefulSet or Deployment have observed `spec.replicas`.
     pub is_observed: bool,
-    /// The groups, by the key of [`SubRoleState::keyed`].
+    /// The groups, keyed by ordinal, or by list position with Hash identity.
     pub groups: BTreeMap<u64, LabeledGroup>,
 }
 
 /// The sub-role label and health of one group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LabeledGroup {
-    /// The label of the leader, which is authoritative.
+    /// The leader's sub-role label, which determines the group's sub-role.
     pub sub_role: Option<Arc<str>>,
-    /// All of its pods have the label of the leader.
+    /// Whether all pods of the group have the same sub-role label as the leader.
     pub has_consistent_labels: bool,
-    /// All pods exist and are Running and Ready.
+    /// Whether all pods exist and are Running and Ready.
     pub is_ready: bool,
-    /// No scale-down or deletion in flight can remove the group.
+    /// True if no pending scale-down or deletion can remove the group.
     pub will_remain: bool,
-    /// Its leader is terminating or finished.
+    /// Whether the leader is terminating or finished.
     pub is_terminating: bool,
 }
 
@@ -134,13 +134,13 @@ impl SubRoleState {
             })
     }
 
-    /// Returns how many of the current replicas remain at `counts`.
+    /// Returns how many of the current replicas remain after scaling to `counts`.
     pub(super) fn retained(&self, counts: &SubRoleCounts) -> u64 {
         self.replicas.min(counts.sum())
     }
 
-    /// Lists the active groups that can remain at `counts`. A StatefulSet keeps its lowest
-    /// ordinals.
+    /// Lists the non-terminating groups that can remain after scaling to `counts`. With Ordinal
+    /// identity, these are the lowest ordinals.
     pub(super) fn candidates(
         &self,
         counts: &SubRoleCounts,
@@ -156,7 +156,7 @@ impl SubRoleState {
             .filter(|(_, group)| !group.is_terminating)
     }
 
-    /// Counts the ready groups that can remain at `counts`.
+    /// Counts the ready groups that can remain after scaling to `counts`.
     pub fn ready_candidates(&self, counts: &SubRoleCounts) -> u64 {
         self.candidates(counts)
             .map(|(_, group)| u64::from(group.is_ready_and_remains()))
@@ -168,13 +168,14 @@ impl SubRoleState {
         counts.map(|name, count| self.groups_of(name).ready_at(count))
     }
 
-    /// Returns the planner's counts for a sub-role, or for `None` those of the groups that belong
-    /// to no sub-role. `whole` has the counts of the entire child.
+    /// Returns the group counts of `sub_role`, or of the groups without a sub-role if it is `None`.
+    /// `whole` has the counts of the entire child.
     pub fn replica_counts(&self, sub_role: Option<&str>, whole: ReplicaCounts) -> ReplicaCounts {
         let initial = SubRoleCounts::part(self.baseline.as_ref(), sub_role, whole.initial);
         let replicas = SubRoleCounts::part(self.current_counts.as_ref(), sub_role, whole.replicas);
         let Some(name) = sub_role else {
-            // In a child with sub-roles, a group serves only once it has a label.
+            // Report no ready groups, because a group of a role with sub-roles gets requests only
+            // once it has a sub-role label.
             return ReplicaCounts {
                 initial,
                 replicas,
@@ -183,8 +184,8 @@ impl SubRoleState {
             };
         };
         let ready = self.ready(name);
-        // The unready groups that a scale-down does not reach first may all belong to this
-        // sub-role.
+        // Count the unready groups that a scale-down would not remove first. In the worst case, all
+        // of them belong to this sub-role.
         let outside_tail = whole.unready.saturating_sub(whole.unready_tail);
         let unready = replicas
             .saturating_sub(self.remaining_ready(name))
@@ -195,7 +196,8 @@ impl SubRoleState {
             ready,
             committed: self.available(name),
             unready,
-            // The same goes for the doubtful groups.
+            // Assume the worst case: all unready groups with a Ready leader belong to this
+            // sub-role.
             leader_only_ready: LeaderOnlyReadyGroups {
                 count: unready.min(whole.leader_only_ready.count),
                 tail: 0,
@@ -204,8 +206,8 @@ impl SubRoleState {
         }
     }
 
-    /// Describes the child for the planner, as part of the old revision at position `revision`.
-    /// `sub_roles` has the position of each sub-role among the planner's roles, and its name.
+    /// Builds the planner's description of this child, which belongs to the old revision at index
+    /// `revision`. `sub_roles` lists each sub-role's planner index and name.
     pub fn shared_child<'a>(
         &self,
         revision: usize,
@@ -217,7 +219,8 @@ impl SubRoleState {
             .filter(|(_, group)| group.is_ready_and_remains())
             .map(|(key, _)| *key);
         let remaining_ready_positions = if self.is_hash {
-            // A ReplicaSet removes its ready groups last.
+            // A ReplicaSet removes its ready groups last, so treat them as having the lowest
+            // positions.
             (0..).take(remaining_ready.count()).collect()
         } else {
             remaining_ready
@@ -462,7 +465,7 @@ mod tests {
     }
 
     #[test]
-    fn soaking_and_leaving_groups_are_not_available() {
+    fn groups_that_await_min_ready_seconds_or_removal_are_not_available() {
         let mut state = three_groups();
         state.not_yet_available.insert(0);
         state.groups.get_mut(&1).unwrap().will_remain = false;

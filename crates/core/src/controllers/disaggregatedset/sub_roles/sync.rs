@@ -1,9 +1,12 @@
-//! *Syncs* one child: moves it towards its desired sub-role counts, one step per reconcile.
+//! Brings one LeaderWorkerSet to its desired replicas per sub-role, one step per reconcile.
 //!
-//! A StatefulSet or ReplicaSet cannot be told which groups to remove. A scale-down is therefore
-//! recorded in an annotation first (see [`SubRoleState`]), which survives a controller restart.
-//! Then the groups that will remain are relabeled (Ordinal) or the surplus leaders get a low
-//! deletion cost (Hash), and only then `spec.replicas` drops.
+//! A StatefulSet or ReplicaSet cannot be told which groups to remove. So a scale-down has three
+//! steps:
+//!
+//! 1. Record the new counts in the `subrole-plan` annotation, which survives a controller restart.
+//! 2. Relabel the groups that will remain (Ordinal), or lower the deletion cost of the surplus
+//!    leaders (Hash).
+//! 3. Lower `spec.replicas`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,7 +24,8 @@ pub struct SyncRequest {
     pub target: Option<SubRoleCounts>,
     /// The full size to record for each sub-role.
     pub baseline: Option<SubRoleCounts>,
-    /// No other revision serves, so a shrinking sub-role keeps a ready group where possible.
+    /// True if no other revision serves. A shrinking sub-role then keeps a ready group where
+    /// possible.
     pub is_only_revision: bool,
 }
 
@@ -43,7 +47,8 @@ pub enum SyncResult {
 pub struct SyncStep {
     /// New labels by group key; `None` removes the label.
     pub relabeled: BTreeMap<u64, Option<Arc<str>>>,
-    /// Hash groups to mark for removal (`true`) or to unmark.
+    /// With Hash identity, the groups whose leader gets the lowest pod deletion cost (`true`) or
+    /// its original cost back (`false`).
     pub marks: BTreeMap<u64, bool>,
     /// The patch of the child.
     pub write: Option<ChildPatch>,
@@ -54,7 +59,7 @@ pub struct SyncStep {
 pub struct ChildPatch {
     /// `spec.replicas`.
     pub replicas: u64,
-    /// Annotation `initial-replicas`, the sum of the baseline.
+    /// Annotation `initial-replicas`: the sum of the sub-roles' full sizes.
     pub initial: Option<u64>,
     /// Annotation `subrole-replicas`.
     pub current_counts: Option<SubRoleCounts>,
@@ -62,7 +67,8 @@ pub struct ChildPatch {
     pub baseline: Option<SubRoleCounts>,
     /// Annotation `subrole-plan`.
     pub plan: Option<SubRoleCounts>,
-    /// The ready floor in that annotation.
+    /// The minimum ready groups per sub-role, stored as `readyFloor` in the `subrole-plan`
+    /// annotation.
     pub ready_floor: Option<SubRoleCounts>,
 }
 
@@ -75,8 +81,9 @@ impl From<ChildPatch> for SyncResult {
     }
 }
 
-/// Returns the next step. A recorded plan is finished before a new request is considered, so that a
-/// fluctuating autoscaler cannot keep groups moving back and forth.
+/// Returns the next change to the child's sub-role labels or counts. A scale-down in progress
+/// finishes before a new request starts, so that a fluctuating autoscaler cannot relabel groups
+/// endlessly.
 ///
 /// # Errors
 /// Fails if the recorded counts do not add up to `spec.replicas`.
@@ -104,7 +111,8 @@ pub fn sync(state: &SubRoleState, request: &SyncRequest) -> Result<SyncResult, S
         .is_some_and(SubRoleCounts::is_empty)
     {
         let plan = Some(SubRoleCounts::removal_plan(state.replicas));
-        // Every plan of a Hash child has a floor. Here it is empty, because no group is removed.
+        // With Hash identity, `subrole-plan` always has a `readyFloor`. Leave it empty, because no
+        // group is removed.
         let ready_floor = if state.is_hash {
             Some(SubRoleCounts::default())
         } else {
@@ -174,7 +182,8 @@ fn with_defaults(
     })
 }
 
-/// Starts a change of counts. Growth is written directly; a scale-down is recorded as a plan.
+/// Starts scaling to the requested counts. A scale-up is written directly. A scale-down is first
+/// recorded in the `subrole-plan` annotation.
 fn start_resize(
     state: &SubRoleState,
     current_counts: &SubRoleCounts,
@@ -194,11 +203,11 @@ fn start_resize(
     let ready_floor = if state.is_hash {
         Some(floor)
     } else if state.ready_candidates(&target) == state.retained(&target) {
-        // Any assignment of ready groups meets the floor.
+        // All remaining groups are ready, so no minimum of ready groups needs to be recorded.
         None
     } else {
         Some(floor.map(|name, floor| {
-            // No other revision serves this sub-role, so it keeps a ready group.
+            // If no other revision serves this sub-role, keep at least one of its ready groups.
             // Test: `shrinking_sub_role_keeps_a_ready_group_if_no_other_revision_serves`.
             let keeps_one =
                 request.is_only_revision && target.get(name) > 0 && state.remaining_ready(name) > 0;
@@ -231,7 +240,8 @@ impl ChildPatch {
     }
 }
 
-/// Takes one step towards `counts`: those of the plan if there is one, else the current ones.
+/// Returns the next step towards `counts`: relabel groups, then set deletion costs, then patch the
+/// child's replicas.
 fn converge(state: &SubRoleState, counts: &SubRoleCounts) -> SyncResult {
     if counts.is_removal_plan() {
         return remove_sub_roles(state);
@@ -248,7 +258,8 @@ fn converge(state: &SubRoleState, counts: &SubRoleCounts) -> SyncResult {
         None => None,
     };
 
-    // A pod's readiness may depend on its label, so missing and mixed labels are repaired first.
+    // Repair missing and inconsistent labels first, because a pod's readiness may depend on its
+    // label.
     // Test: `missing_and_mixed_labels_are_repaired_first`.
     let mut repairs = relabel(state, desired);
     repairs.retain(|key, _| {
@@ -261,8 +272,9 @@ fn converge(state: &SubRoleState, counts: &SubRoleCounts) -> SyncResult {
         return relabel_step(repairs);
     }
 
-    // A child without groups may never get a StatefulSet or Deployment, for example if it is
-    // invalid. Test: `child_without_a_stateful_set_can_be_retired`.
+    // Do not wait for a StatefulSet or Deployment if the child has no groups. An invalid child may
+    // never get one.
+    // Test: `child_without_a_stateful_set_can_be_retired`.
     let is_observed = state.is_observed || state.groups.is_empty();
     let is_pending = state.current_counts.as_ref() != Some(counts);
     let has_surplus = state.candidates(counts).count() > assigned.len();
@@ -273,15 +285,15 @@ fn converge(state: &SubRoleState, counts: &SubRoleCounts) -> SyncResult {
         return unchanged(state).without_plan().into();
     }
 
-    // Relabel one group at a time. Groups that will be removed keep their label until the last
-    // relabeling.
+    // Change the sub-role of only one group per reconcile. Groups that will be removed keep their
+    // label until the last of these changes.
     let mut changes = relabel(state, desired);
-    let surge_evictions: Vec<u64> = changes
+    let reassigned: Vec<u64> = changes
         .iter()
         .filter(|(_, to)| to.is_some())
         .map(|(key, _)| *key)
         .collect();
-    if let [first, _, ..] = surge_evictions[..] {
+    if let [first, _, ..] = reassigned[..] {
         changes.retain(|key, _| *key == first);
     }
     if !changes.is_empty() {
@@ -301,8 +313,8 @@ fn converge(state: &SubRoleState, counts: &SubRoleCounts) -> SyncResult {
     } else if state.plan.is_none() {
         SyncResult::Converged
     } else if state.is_hash && is_pending {
-        // The ReplicaSet may remove unmarked leaders. Keep the plan, so that its ready floor still
-        // applies when the remaining groups are relabeled.
+        // Keep `subrole-plan` while scaling down, because the ReplicaSet may ignore the deletion
+        // costs. Its `readyFloor` then guides the relabeling of the remaining groups.
         // Test: `hash_scale_down_converges_whichever_leader_the_replica_set_removes`.
         scale_to(state, counts).into()
     } else {
@@ -310,20 +322,22 @@ fn converge(state: &SubRoleState, counts: &SubRoleCounts) -> SyncResult {
     }
 }
 
-/// Returns whether groups that the plan relies on have failed. Such a plan is dropped and decided
-/// again, because they may never recover.
+/// Returns whether too few groups are still ready for the recorded scale-down (`subrole-plan`). The
+/// caller then discards it and plans again, because those groups may never recover.
 // Test: `sub_role_plan_relabels_one_group_at_a_time_and_is_dropped_if_a_group_is_lost`.
 fn is_outdated(state: &SubRoleState, counts: &SubRoleCounts) -> bool {
     let required = match &state.ready_floor {
         None => state.retained(counts),
         Some(floor) if state.is_hash => floor.sum(),
-        // An Ordinal plan has a floor only if it already accepted unready groups.
+        // With Ordinal identity, a `readyFloor` means that the scale-down was planned with unready
+        // groups. Require no ready groups.
         Some(_) => 0,
     };
     state.ready_candidates(counts) < required
 }
 
-/// Removes the labels, then the marks, and then the annotations.
+/// Returns the next step in removing all sub-roles: remove the pod labels, then restore the
+/// deletion costs, then remove the child's annotations.
 fn remove_sub_roles(state: &SubRoleState) -> SyncResult {
     let relabeled = relabel(state, |_, _| None);
     if !relabeled.is_empty() {
@@ -343,8 +357,8 @@ fn remove_sub_roles(state: &SubRoleState) -> SyncResult {
     .into()
 }
 
-/// Lists the groups whose pods lack the `desired` label. A terminating group can only lose its
-/// label, so that it gets no new traffic.
+/// Returns the label changes that give each group its `desired` sub-role. A terminating group is
+/// never given a label, so that it gets no new traffic.
 fn relabel(
     state: &SubRoleState,
     desired: impl Fn(u64, &LabeledGroup) -> Option<Arc<str>>,

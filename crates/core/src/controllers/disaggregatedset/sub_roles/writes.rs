@@ -39,7 +39,8 @@ pub fn pod_patches(child: &DsChild, observation: &Observation, step: &SyncStep) 
     patches
 }
 
-/// Relabels the pods of a group. The leader comes last, because its label is authoritative.
+/// Returns the patches that set the sub-role label on a group's pods. The leader comes last,
+/// because its label determines the group's sub-role.
 // Test: `labels_workers_first_and_skips_matching_pods`.
 fn label(group: &ChildGroup, to: Option<&str>) -> Vec<Step> {
     let labels = MetadataPatch::Labels([(ds_label::SUBROLE, to.map(str::to_owned))].into());

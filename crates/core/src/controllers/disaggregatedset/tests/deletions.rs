@@ -66,7 +66,7 @@ fn child_of_a_removed_slice_is_not_deleted_while_it_owns_a_claim() {
 }
 
 #[test]
-fn broken_revision_is_retired_for_room_only_if_the_target_can_use_its_nodes() {
+fn broken_revision_releases_capacity_only_if_the_target_can_use_its_nodes() {
     let mut cache = Cache::default();
     cache.put(node("in-pool"));
     for (cannot_serve, old_node, expected) in [
@@ -190,7 +190,7 @@ fn status_does_not_wait_for_scalers_while_scaling_is_paused() {
     assert!(!status_steps(&snapshot(ds, vec![])).is_empty());
 }
 
-/// The target is applied at second 100, and lacks the node of the old decode.
+/// The new revision is applied at second 100, and needs the node of the old decode group.
 #[test]
 fn failing_old_role_is_retired_only_once_the_target_serves() {
     let mut cache = Cache::default();

@@ -1,4 +1,5 @@
-//! Rollouts that are paused, past their deadline, limited to some slices or waiting for a move.
+//! Rollouts that are paused, past their deadline, limited to some slices or waiting for a surge
+//! eviction.
 
 use std::sync::Arc;
 
@@ -128,7 +129,7 @@ fn waiting_slice_is_scaled_only_if_its_groups_keep_their_size() {
 }
 
 #[test]
-fn no_slice_begins_during_a_move_unless_nothing_serves() {
+fn no_slice_begins_during_a_surge_eviction_unless_nothing_serves() {
     let old = nginx(json!({}), json!({}));
     let new = nginx(json!({}), json!({"leaderWorkerTemplate": {"size": 2}}));
     for (groups, decodes_unready_for, waits) in [

@@ -176,9 +176,9 @@ fn group_that_another_role_needs_stays_until_it_has_been_unready_for_a_minute() 
     assert!(retires_at(&observed, 660));
 }
 
-/// The role `prefill` stands for a router: it has nodes, but is not ready without `decode`.
+/// The role `prefill` stands for a router: it is scheduled, but is not ready without `decode`.
 #[test]
-fn room_is_made_although_a_role_on_other_nodes_waits_for_the_starved_one() {
+fn capacity_is_freed_although_a_role_on_other_nodes_waits_for_the_unscheduled_one() {
     for (decode_nodes, ready_decode_groups, releases_capacity) in [
         (json!({"pool": "gpu"}), 0, true),
         (json!({"pool": "gpu"}), 1, false),

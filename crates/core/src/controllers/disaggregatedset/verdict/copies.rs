@@ -1,4 +1,5 @@
-//! Gives a slice that may not begin its rollout the children of an old revision that it lacks.
+//! Creates missing LeaderWorkerSets of an old revision in a slice whose rollout is stopped, such as
+//! a slice added during a pause.
 //!
 //! The spec no longer describes that revision, so they are copied from another slice.
 
@@ -22,8 +23,8 @@ pub(crate) struct ChildCopy {
     pub body: Value,
 }
 
-/// Copies the children of `revision` from the slice `from` that the slice `to` lacks, and records
-/// them in `batch`. A slice that runs any other revision gets none.
+/// Copies the children of `revision` that slice `to` lacks from slice `from`, and counts them
+/// against `batch`. Copies nothing if slice `to` runs another revision.
 pub(super) fn decide(
     snapshot: &DsSnapshot,
     revision: &str,
@@ -41,7 +42,7 @@ pub(super) fn decide(
     for original in snapshot.children.in_slice(from) {
         let is_copied = original.revision() == revision
             && !original.is_terminating()
-            // A child with unsupported values cannot be copied, because the cache lacks them.
+            // Skip a child with unknown fields or values, because the cached copy lacks them.
             && !original.lws.unsupported.blocks_rollout()
             && !existing()
                 .any(|child| child.revision() == revision && child.role() == original.role());
@@ -64,7 +65,8 @@ fn copy(snapshot: &DsSnapshot, original: &DsChild, slice: u32) -> Option<ChildCo
         let (key, value) = state::encode_original_created(created);
         annotations.insert(key.to_owned(), value);
     }
-    // The sub-roles of an old child are only those that are recorded on it.
+    // Copy the sub-role counts from the original's annotation, because the spec no longer describes
+    // this revision.
     if let Some(counts) = sub_roles::recorded_baseline(original) {
         replicas = saturating_u32(counts.sum());
         for key in [
@@ -77,7 +79,8 @@ fn copy(snapshot: &DsSnapshot, original: &DsChild, slice: u32) -> Option<ChildCo
     role.metadata = Some(Packed::new(&metadata));
     let revision = original.revision();
     let mut body = child_lws::child_lws(&ChildLws {
-        // The original shows whether its revision has ComputeDomains. The spec may differ.
+        // Ignore the spec's request for ComputeDomains. The copy gets one below only if the
+        // original has one.
         ds: &ds.without_slice_domains(),
         role: &role,
         slice,

@@ -13,17 +13,18 @@ use crate::resources::child_lws;
 /// The missing children of one slice, in the order of the spec's roles.
 #[derive(Default)]
 pub(crate) struct SliceCreations<'a> {
-    /// The children that are created if the template check allows it.
+    /// The children to create, if their templates pass the dry run.
     pub new_children: Vec<NewChild<'a>>,
-    /// The LeaderWorkerSets that have the name of a missing child.
+    /// Existing LeaderWorkerSets that already use the name of a missing child.
     pub name_conflicts: Vec<&'a Lws>,
-    /// The missing children are left to a later reconcile, because this one creates enough.
+    /// Whether creation is postponed, because this reconcile has reached its limit on creates.
     pub is_deferred: bool,
     missing_roles: Vec<Arc<str>>,
 }
 
 impl<'a> SliceCreations<'a> {
-    /// Builds the children that fit into this reconcile, and records them in `batch`.
+    /// Builds the slice's missing children and counts them against `batch`, the limit on creates
+    /// per reconcile.
     pub(super) fn decide(
         snapshot: &'a DsSnapshot,
         index: u32,
@@ -53,7 +54,8 @@ impl<'a> SliceCreations<'a> {
         creations
     }
 
-    /// Returns what the plan of the slice must leave out.
+    /// Returns the roles whose missing child is not created in this reconcile, and whether to omit
+    /// the rollout's start event.
     pub(super) fn deferred(&self, templates: &DsTemplateCheck) -> DeferredCreations {
         let is_created = |role: &str| templates.allows_creation() && self.new_child(role).is_some();
         DeferredCreations {
@@ -63,8 +65,8 @@ impl<'a> SliceCreations<'a> {
                 .filter(|role| !is_created(role))
                 .cloned()
                 .collect(),
-            // A deferred rollout is announced later. A rollout with a rejected template was
-            // announced by an earlier reconcile.
+            // Omit `RollingUpdateStarted` if creation is postponed, or if the reconcile whose dry
+            // run failed has already emitted it.
             suppresses_start_event: self.is_deferred || templates.has_failed(),
         }
     }

@@ -11,7 +11,7 @@ use crate::resources::child_lws::{self, ChildLws};
 use crate::resources::compute_domain::add_claim;
 use crate::revision::ds_hash::templates;
 
-/// A missing child whose name is free.
+/// A child LeaderWorkerSet to create, whose name is not in use.
 pub(crate) struct NewChild<'a> {
     pub name: String,
     pub input: ChildLws<'a>,
@@ -20,7 +20,7 @@ pub(crate) struct NewChild<'a> {
 }
 
 impl<'a> NewChild<'a> {
-    /// Returns `None` if the spec lacks the role.
+    /// Builds the LeaderWorkerSet for `missing`. Returns `None` if the spec lacks the role.
     pub(super) fn new(
         snapshot: &'a DsSnapshot,
         targets: &[RoleTarget],
@@ -49,8 +49,8 @@ impl<'a> NewChild<'a> {
 
 /// Makes the pods of `child` join the ComputeDomain of a slice and revision.
 ///
-/// The name of a domain depends on the UID of the set. If the set has adopted other children of the
-/// slice, their domain has another name, and this child must join that one.
+/// If another child of the slice and revision has a domain, that domain is used. Its name can
+/// differ from the computed one after an adoption, because names depend on the set's UID.
 pub(super) fn claim_slice_domain(
     child: &mut Value,
     snapshot: &DsSnapshot,

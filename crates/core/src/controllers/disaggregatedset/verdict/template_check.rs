@@ -1,22 +1,22 @@
 //! Keeps a rollout from starting while the API server rejects a role's template.
 //!
-//! No old group is retired before every role has a child of the target revision, so it is enough
-//! to defer the creation of those children.
+//! It is enough to delay creating the new LeaderWorkerSets, because no old group is removed until
+//! all of them exist.
 
 use super::new_child::NewChild;
 use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
 use crate::status::template_check::{self, Rejection};
 
-/// Whether the templates of the target revision are checked before its children are created.
+/// Whether to dry-run the new revision's templates before creating its LeaderWorkerSets.
 pub(crate) enum DsTemplateCheck {
-    /// No rollout creates a child, or the user has disabled the check.
+    /// No dry run is needed: no rollout is creating a child, or the user has disabled the check.
     NotNeeded,
-    /// Dry runs precede the creation of the child with this name, which is the first.
+    /// Run the dry runs just before creating `first_child`.
     Needed { first_child: String },
-    /// An earlier dry run failed. It is repeated, because the cause can end without an edit.
+    /// Repeat a dry run that failed earlier, because the cause can disappear without an edit.
     Retried {
         first_child: String,
-        /// `None` while the failure is tolerated.
+        /// The API server's error; `None` until the failure has lasted long enough to report.
         rejection: Option<Rejection>,
     },
     /// An earlier dry run failed validation, so no child is created until the template changes.
@@ -50,7 +50,7 @@ impl DsTemplateCheck {
         }
     }
 
-    /// Returns the API server's error from an earlier dry run of the target revision.
+    /// Returns the API server's error from an earlier dry run of the current revision.
     pub fn rejection(&self) -> Option<&Rejection> {
         match self {
             Self::NotNeeded | Self::Needed { .. } => None,
@@ -59,7 +59,7 @@ impl DsTemplateCheck {
         }
     }
 
-    /// Returns whether an earlier dry run of the target revision failed.
+    /// Returns whether an earlier dry run of the current revision failed.
     pub fn has_failed(&self) -> bool {
         matches!(self, Self::Retried { .. } | Self::Invalid(_))
     }
@@ -68,7 +68,8 @@ impl DsTemplateCheck {
         !matches!(self, Self::Invalid(_))
     }
 
-    /// Checks whether the dry runs of all new children directly precede the creation of `child`.
+    /// Checks whether `child` is the first to be created, so that the dry runs must be sent just
+    /// before it.
     pub fn precedes(&self, child: &NewChild<'_>) -> bool {
         match self {
             Self::Needed { first_child } | Self::Retried { first_child, .. } => {

@@ -17,29 +17,32 @@ use crate::plan::{Intent, OnAlreadyExists, Plan, Step};
 pub(crate) struct DsWrites<'a> {
     pub(super) snapshot: &'a DsSnapshot,
     pub(super) plan: Plan,
-    /// See [`DsPlan::ignored_children`].
+    /// The names of the children without a valid slice label, if that list has changed since the
+    /// last warning.
     pub ignored_children: Option<Vec<Arc<str>>>,
-    /// The message of the first scaler or child whose name is taken.
+    /// The error message for the first scaler or child whose name is already in use.
     pub name_conflict: Option<String>,
-    /// A role or sub-role may lose groups or claims, which depends on the replicas of the scalers.
+    /// Whether a write may remove groups or claims. If so, the plan first verifies that the cached
+    /// scalers are current.
     // Test: `scale_up_by_a_scaler_is_not_reverted`.
     pub(super) shrinks_a_role: bool,
     risk: StaleSpecRisk,
 }
 
-/// The effect that the writes of a reconcile would have if the cached DisaggregatedSet were stale.
+/// The harm that a reconcile's writes could do if the cached DisaggregatedSet were stale.
 ///
-/// After a failover of the manager, the cache can hold the children of a newer spec or scaler than
-/// the cached one, and they would be deleted, retired or reverted.
+/// After a controller failover, the cached children can be newer than the cached spec or scalers.
+/// Acting on the old spec would delete, scale down or revert those children.
 // Tests: `added_slice_is_not_deleted`, `scale_up_is_not_reverted`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum StaleSpecRisk {
-    /// The writes only create objects, which takes nothing away.
+    /// The writes only create objects, so a stale spec does no harm.
     Harmless,
-    /// The first write that is not a creation goes to the DisaggregatedSet itself. It would fail
-    /// and abort the reconcile.
+    /// A patch or check of the DisaggregatedSet precedes all destructive writes. With a stale
+    /// cache, it conflicts and aborts the reconcile.
     Guarded,
-    /// An existing object would be changed or deleted, or a PVC left behind.
+    /// The writes could change or delete an existing object, or leave a PVC behind. The cached spec
+    /// must be verified first.
     Destructive,
 }
 
@@ -55,10 +58,8 @@ impl<'a> DsWrites<'a> {
         }
     }
 
-    /// Builds the plan, which starts with the checks that its [`StaleSpecRisk`] requires.
-    ///
-    /// The checks are built last, because they depend on whether any write is needed at all. Each
-    /// write declares its risk when it is added, so no step is inspected.
+    /// Builds the plan. If a stale cache could make its writes harmful, the plan starts by
+    /// verifying that the cached objects are current.
     pub fn into_checked_plan(self, scalers: &Scalers, requeue_after: Option<Duration>) -> Plan {
         let mut steps = self.staleness_checks(scalers);
         steps.extend(self.plan.steps);
@@ -69,8 +70,8 @@ impl<'a> DsWrites<'a> {
         }
     }
 
-    /// Builds the plan of a reconcile that only adopts. It writes no status, because the adoption
-    /// changes what the next snapshot counts.
+    /// Builds the plan of a reconcile that only adopts objects. It writes no status, because the
+    /// counts are incomplete until the adoption is observed.
     pub fn into_adoption(self) -> DsPlan {
         DsPlan {
             plan: self.plan,
@@ -96,21 +97,22 @@ impl<'a> DsWrites<'a> {
         self.plan.steps.push(step);
     }
 
-    /// Appends a patch or check of the DisaggregatedSet, or a step that follows one.
+    /// Appends a step that needs no separate check for a stale cache: a patch or check of the
+    /// DisaggregatedSet, or a step after one.
     pub(super) fn push_guarded(&mut self, step: Step) {
         self.record_risk(StaleSpecRisk::Guarded);
         self.plan.steps.push(step);
     }
 
-    /// Records the risk of the next write. The first one that is not harmless decides, because a
-    /// guard protects only the writes after it.
+    /// Records what harm the next write could do with a stale cache. The first risk other than
+    /// `Harmless` is kept, because a check protects only the writes after it.
     pub(super) fn record_risk(&mut self, risk: StaleSpecRisk) {
         if self.risk == StaleSpecRisk::Harmless {
             self.risk = risk;
         }
     }
 
-    /// Emits `event`. The status repeats the `message` of the first conflict.
+    /// Emits `event`, and keeps the `message` of the first name conflict for the status.
     pub(super) fn report_name_conflict(&mut self, event: Event, message: String) {
         if self.name_conflict.is_none() {
             self.name_conflict = Some(message);
@@ -136,8 +138,8 @@ impl<'a> DsWrites<'a> {
     }
 }
 
-/// Builds the creation of an object that `ds` controls. `foreign` is the error to report if another
-/// owner's object has the name.
+/// Builds the request that creates an object controlled by `ds`. `foreign` is the error message to
+/// use if an object with another owner already has the name.
 pub(super) fn create_owned(
     ds: &Ds,
     kind: Kind,

@@ -16,16 +16,18 @@ use crate::status::conditions::{AVAILABLE, find_true};
 use crate::status::history::{delete, obsolete, promote};
 
 impl<'a> DsWrites<'a> {
-    /// Adds the writes that bring the history up to date. If one fails, the others continue.
+    /// Adds the writes that bring the ControllerRevisions up to date. If one fails, the others
+    /// continue.
     pub fn record_history(&mut self) {
         let (ds, snapshot) = (self.ds(), self.snapshot);
-        // The spec has a field or enum value that this version does not know. A ControllerRevision
+        // Record nothing while the spec has an unknown field or enum value. The ControllerRevision
         // would lack it, so an undo could not restore it.
         // Test: `history_is_unchanged_while_a_rollout_setting_is_unknown`.
         if ds.unsupported.blocks_rollout() {
             return;
         }
-        // The next number is not known until the orphans are part of the history.
+        // Adopt orphaned ControllerRevisions first, because the next revision number depends on
+        // them.
         // Test: `history_is_unchanged_until_its_orphans_are_adopted`.
         let orphans = self.orphaned_revisions();
         if !orphans.is_empty() {
@@ -51,14 +53,18 @@ impl<'a> DsWrites<'a> {
         let Some(current) = entries.last().and_then(|entry| entry.object.as_ref()) else {
             return;
         };
-        let mut capacity = BATCH_SIZE.saturating_sub(missing.len());
-        if capacity > 0
+        let mut writes_left = BATCH_SIZE.saturating_sub(missing.len());
+        if writes_left > 0
             && let Some(renumbering) = promote(&snapshot.revisions, current, &ds.meta)
         {
             self.push_change(history_step(renumbering));
-            capacity -= 1;
+            writes_left -= 1;
         }
-        for revision in self.obsolete_revisions(&entries).into_iter().take(capacity) {
+        for revision in self
+            .obsolete_revisions(&entries)
+            .into_iter()
+            .take(writes_left)
+        {
             self.push_change(history_step(delete(revision)));
         }
     }
@@ -66,7 +72,8 @@ impl<'a> DsWrites<'a> {
     /// Returns the unused ControllerRevisions beyond `revisionHistoryLimit`.
     fn obsolete_revisions(&self, entries: &[DsHistoryEntry]) -> Vec<&'a Revision> {
         let ds = self.ds();
-        // An undo needs the last good revision until a rollout has completed.
+        // Prune nothing until the rollout has completed, because an undo may need the last good
+        // revision.
         // Test: `keeps_all_revisions_until_a_rollout_completes`.
         let is_complete = find_true(&ds.status.conditions, AVAILABLE)
             .is_some_and(|available| available.observed_generation == Some(ds.meta.generation));
@@ -115,8 +122,8 @@ impl<'a> DsWrites<'a> {
         if entry.object.is_some() {
             return false;
         }
-        // A deleted DisaggregatedSet of the same name may have left a ControllerRevision, which
-        // holds the name until it is garbage collected.
+        // Wait if the name is in use. A deleted DisaggregatedSet of the same name may have left a
+        // ControllerRevision that is not garbage collected yet.
         let name = ds_revision::name(self.ds(), &entry.hash);
         let revisions = &self.snapshot.revisions;
         !revisions.iter().any(|other| *other.meta.key.name == name)

@@ -14,7 +14,7 @@ use crate::controllers::disaggregatedset::verdict::{resolve_limits, role_and_rep
 use crate::resources::child_lws::limits_patch;
 use crate::resources::{int32, to_json};
 
-/// Returns the merge patches for the fields in which `child` differs from its role. Old revisions
+/// Returns the merge patches that update the fields of `child` that need no rollout. Old revisions
 /// get them too, because their groups serve until the rollout ends.
 pub(super) fn patches(
     snapshot: &DsSnapshot,
@@ -45,8 +45,8 @@ pub(super) fn patches(
     patches
 }
 
-/// Returns the patch that gives a child the rollout limits of its role, if they differ. They are
-/// written as integers, which are valid at any size of the child.
+/// Returns the patch that gives a child its role's `maxSurge` and `maxUnavailable`, if they differ.
+/// It writes integers, because percentages could round to two zeros, which is invalid.
 fn limits_patch_if_changed(
     role: &Role,
     desired: u64,
@@ -66,7 +66,8 @@ fn limits_patch_if_changed(
 /// Returns the patch for the restart, failure, disruption, capacity and replacement policies, if
 /// they differ.
 fn policies_patch(role: &LeaderWorkerSetSpec, child: &LeaderWorkerSetSpec) -> Option<Value> {
-    // Admission rejects restart settings on an old child whose policy never recreates groups.
+    // Skip the restart settings if the child's `restartPolicy` never recreates groups, because
+    // admission would reject them.
     // Test: `restart_and_replacement_settings_are_patched_in_place`.
     let syncs_restarts = child.leader_worker_template.recreates_groups();
     let syncs_failure = syncs_restarts || !role.leader_worker_template.recreates_groups();
@@ -98,7 +99,8 @@ fn policies_patch(role: &LeaderWorkerSetSpec, child: &LeaderWorkerSetSpec) -> Op
         }
         synced
     });
-    // Write both fields of a changed backoff, because the stored one may lack the defaults.
+    // If `restartBackoff` changed, patch both of its fields, because the stored object may lack the
+    // defaults that were compared.
     let backoff = &desired.leader_worker_template.restart_backoff;
     if backoff.is_some() && *backoff != current.leader_worker_template.restart_backoff {
         current.leader_worker_template.restart_backoff = None;

@@ -26,7 +26,7 @@ struct PendingPatch {
 }
 
 impl<'a> PendingPatches<'a> {
-    /// Merges `body` into the patch of `child`. The patch keeps its first reason.
+    /// Merges `body` into the pending patch of `child`. Only the first `reason` is kept.
     pub fn merge(&mut self, child: &'a DsChild, body: &Value, reason: Reason) {
         let patch = match self.by_name.entry(child.name().clone()) {
             Entry::Occupied(entry) => entry.into_mut(),
@@ -61,7 +61,8 @@ impl<'a> PendingPatches<'a> {
             let Some(patch) = self.by_name.remove(child.name()) else {
                 continue;
             };
-            // The rest of a rollout step relies on the new size, but not on other fields.
+            // If the patch changes `spec.replicas`, require that it takes effect, because later
+            // writes of the rollout step rely on the new size.
             let replicas = patch.body.pointer("/spec/replicas");
             let scales = replicas.is_some_and(|replicas| *replicas != child.lws.spec.replicas());
             let intent =

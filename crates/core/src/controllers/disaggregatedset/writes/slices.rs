@@ -29,7 +29,7 @@ use crate::resources::child_lws::limits_patch;
 use crate::resources::{int32, spec_patch};
 use crate::status::template_check;
 
-/// The retry delay while another object has the name of a child.
+/// The retry delay if another object already has the name that a child needs.
 const CONFLICT_RETRY: Duration = Duration::from_secs(30);
 
 impl<'a> DsWrites<'a> {
@@ -65,8 +65,8 @@ impl<'a> DsWrites<'a> {
                             continue;
                         };
                         if templates.precedes(child) {
-                            // The dry runs are not part of the batch: if one fails, no slice may
-                            // continue.
+                            // Keep the dry runs outside the slice's batch, so that a failed dry run
+                            // stops all slices.
                             slice.others.extend(self.dry_runs(slices));
                         }
                         slice.push_creation(
@@ -122,7 +122,7 @@ impl<'a> DsWrites<'a> {
         }
     }
 
-    /// Adds the errors of a slice, and the events that depend on no write.
+    /// Adds a slice's errors, and the events that are emitted whether or not its writes succeed.
     fn report_slice(&mut self, slice: &SliceDecision<'_>) {
         for error in &slice.plan.errors {
             let message = format!("slice {}: {error}", slice.index);
@@ -187,7 +187,8 @@ impl<'a> DsWrites<'a> {
         }
     }
 
-    /// Adds the writes of `step`. Counts and `spec.replicas` share a patch, so they always agree.
+    /// Adds the pod and child patches of a sub-role `step`. The sub-role counts and `spec.replicas`
+    /// are written in one patch, so they always agree.
     fn sync_sub_roles(
         &mut self,
         name: &str,
@@ -220,8 +221,8 @@ impl<'a> DsWrites<'a> {
         }
     }
 
-    /// Deletes the claims of an old child after a finished rollout. This precedes the deletion of
-    /// the child, because claims without a child are kept, so no later reconcile would retry.
+    /// Deletes the PVCs of an old child after a completed rollout. This must precede the child's
+    /// deletion, because a failed PVC deletion is retried only while the child exists.
     // Test: `claims_are_deleted_after_checks_of_the_cache_and_before_their_child`.
     fn delete_replaced_claims(&self, name: &str, slice: &mut SliceWrites<'a, '_>) {
         let Some(child) = slice.by_name.get(name).copied() else {
@@ -229,7 +230,8 @@ impl<'a> DsWrites<'a> {
         };
         let claims = self.snapshot.claims.deleted_after_rollout(child);
         if !claims.is_empty() {
-            // A stale cache may hide that the child was orphaned or scaled up again.
+            // First verify that the cached child is current, because it may have been orphaned or
+            // scaled up again.
             slice.push(check_owner(Kind::LeaderWorkerSet, &child.lws.meta));
         }
         for claim in claims {
@@ -260,7 +262,7 @@ impl<'a> DsWrites<'a> {
             .iter()
             .flat_map(|slice| &slice.creations.new_children)
         {
-            // All slices share a role's template.
+            // Check each role only once, because all slices share its template.
             if checked_roles.insert(&child.input.role.name) {
                 steps.extend(template_check::steps(ds, &child.input.to_lws(), revision));
             }
@@ -277,7 +279,7 @@ impl<'a> DsWrites<'a> {
             .event_on_failure(events::child_not_created(ds, name))
     }
 
-    /// Reports that `other` has the name of a child that must be created.
+    /// Reports that the existing LeaderWorkerSet `other` has the name that a new child needs.
     fn report_child_conflict(&mut self, other: &Lws) {
         let ds = self.ds();
         let message = if other.meta.is_controlled_by(&ds.meta.uid) {
@@ -308,7 +310,8 @@ impl<'a> DsWrites<'a> {
             let event = self.scaled_while_stopped(child.name());
             slice.patches.add_event(child, event);
         }
-        // A percentage can round to 0 at the new size, and admission rejects two limits of 0.
+        // Replace percentage limits with integers. At the new size both could round to 0, which
+        // admission rejects.
         // Test: `scaling_replaces_percentages_with_integers`.
         if has_percentages(&child.lws.spec) {
             let body = limits_patch(resolve_limits(role_and_replicas(
@@ -344,7 +347,7 @@ struct SliceWrites<'a, 'b> {
     targets: &'b [RoleTarget],
     by_name: BTreeMap<Arc<str>, &'a DsChild>,
     patches: PendingPatches<'a>,
-    /// Creates, deletes and pod patches, which follow the patches of children.
+    /// Creates, deletes and pod patches. They are sent after the patches of the LeaderWorkerSets.
     others: Vec<Step>,
     /// Whether a child is deleted, a pod is patched, or a child with PVCs is created.
     is_destructive: bool,
@@ -358,8 +361,8 @@ impl SliceWrites<'_, '_> {
             .push(step.in_batch(self.batch).on_error(self.on_error));
     }
 
-    /// Adds the creation of a `child`. The garbage collector removes the child of a set that has
-    /// been deleted meanwhile, but not the PVCs of its pods.
+    /// Adds the creation of a `child`. If it has volume claim templates, the set is first verified
+    /// to still exist, because its PVCs would not be garbage collected.
     // Test: `child_with_claims_is_not_created_for_a_deleted_set`.
     fn push_creation(&mut self, step: Step, child: &Value) {
         let claim = child.pointer("/spec/leaderWorkerTemplate/volumeClaimTemplates/0");
@@ -389,12 +392,12 @@ fn has_percentages(spec: &LeaderWorkerSetSpec) -> bool {
         .any(|limit| matches!(limit, IntOrString::String(_)))
 }
 
-/// Builds the deletion of a child. It must be unchanged, because a stale cache may hide that it was
-/// orphaned, that it is orphaning its pods, or that a rollback has scaled it up again.
+/// Builds the deletion of a child, with the precondition that it is unchanged. A stale cache may
+/// hide that the child was orphaned, is orphaning its pods, or was scaled up by a rollback.
 // Test: `children_and_scalers_that_were_orphaned_since_they_were_cached_are_not_deleted`.
 fn delete(child: &DsChild, reason: Reason, event: Event) -> Step {
-    // Foreground deletion stops all pods concurrently. With background deletion, the workers are
-    // collected only after their leader has finished its requests and exited.
+    // For `Parallel`, use foreground deletion, which stops all pods at once. Background deletion
+    // stops the workers only after their leader has exited.
     // Test: `child_is_deleted_in_the_foreground_only_for_parallel_termination`.
     let propagation = if child.lws.spec.pod_termination_policy() == PodTerminationPolicy::Parallel {
         Propagation::Foreground

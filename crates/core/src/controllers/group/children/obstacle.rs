@@ -1,4 +1,4 @@
-//! The reasons for which a child of a group cannot be created yet.
+//! The reasons why a group's Service or worker StatefulSet cannot be created yet.
 
 use std::time::Duration;
 
@@ -12,17 +12,18 @@ use crate::plan::{Plan, PlanError};
 /// reconcile.
 const CONFLICT_RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
-/// A reason for which a child cannot be created yet, by how it is reported.
+/// Why a group's Service or worker StatefulSet cannot be created yet. Each variant is reported
+/// differently.
 pub(in crate::controllers::group) enum Obstacle {
-    /// A routine wait, which a watch event or a timer ends.
+    /// A routine wait that is not reported. A watch event or a timer triggers the next attempt.
     Pending,
-    /// A wait that the user should know about.
+    /// A wait that is reported to the user with this event.
     Event(Box<Event>),
     /// An error that is logged and retried.
     Error(PlanError),
-    /// An object with another owner has a required name.
+    /// An object with another owner already has the name that the group needs.
     NameConflict {
-        /// The event for the failed creation, without the cause.
+        /// The `FailedCreate` event, to which `message` is appended.
         failure: Box<Event>,
         message: String,
     },

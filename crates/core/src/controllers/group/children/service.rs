@@ -22,7 +22,8 @@ pub(super) enum ServiceWrite<'a> {
     Repair(&'a Service, Value),
 }
 
-/// Decides what the Service needs. Fails while the workers have to wait for it.
+/// Returns the write that the group's Service needs, if any. Fails if the Service is not usable
+/// yet, so that the workers wait.
 pub(super) fn assess<'a>(
     group: &GroupContext<'a>,
     timers: &mut Timers,

@@ -21,16 +21,18 @@ const MAX_RECREATE_DELAY: Duration = Duration::from_secs(300);
 
 /// The state of a group's worker StatefulSet.
 pub(in crate::controllers::group) enum Workers {
-    /// The Service, a PodGroup or the leader's scheduling gate is not ready for the workers.
+    /// The workers must wait for the Service, a PodGroup or the removal of the leader's scheduling
+    /// gate.
     Unprepared(Obstacle),
-    /// The prerequisites are met, but the StatefulSet cannot be created yet.
+    /// The Service and PodGroups are ready, but the StatefulSet cannot be created yet.
     Blocked(Obstacle),
-    /// The StatefulSet is created now, with its pods restricted to this domain, if any.
+    /// The StatefulSet is created now. If a topology domain is given, its pods must run there.
     Create(Option<TopologyDomain>),
     /// The StatefulSet exists, or the group needs none. An existing one is never updated, because a
     /// rollout replaces the whole group.
     Unchanged,
-    /// The StatefulSet exists, and its pods wait in another gang than their leader.
+    /// The StatefulSet exists, but its unscheduled pods are in a different PodGroup from their
+    /// leader.
     InAnotherGang,
 }
 
@@ -47,7 +49,7 @@ pub(super) fn check_not_a_worker(group: &GroupContext<'_>) -> Result<(), Obstacl
     if state::leader_name(&group.leader.meta.annotations).is_none() {
         return Ok(());
     }
-    // The wording is that of the upstream Go controller.
+    // This message matches that of the upstream Go controller.
     Err(Obstacle::Event(Box::new(group.failed_create(format!(
         "leader pod {} contains mistake annotation '{}': requires Kubernetes ≥v1.27 or v1.26 with StatefulSetStartOrdinal feature",
         group.leader.key(),
@@ -55,7 +57,8 @@ pub(super) fn check_not_a_worker(group: &GroupContext<'_>) -> Result<(), Obstacl
     )))))
 }
 
-/// Decides what the worker StatefulSet needs, once its prerequisites are met.
+/// Decides whether to create the worker StatefulSet. Call this once the Service and PodGroups are
+/// ready.
 pub(super) fn assess(group: &GroupContext<'_>, timers: &mut Timers) -> Result<Workers, Obstacle> {
     if group.size() == 1 {
         return Ok(Workers::Unchanged);
@@ -66,8 +69,9 @@ pub(super) fn assess(group: &GroupContext<'_>, timers: &mut Timers) -> Result<Wo
     if let Some(sts) = &group.snapshot.worker_sts {
         return assess_existing(group, sts, timers);
     }
-    // If the leader's revision is unknown, the workers wait. They must match their leader, so the
-    // current template cannot be used instead. Test: `waits_for_an_unknown_revision`.
+    // If the leader's ControllerRevision is not cached, wait for it. The workers must match their
+    // leader, so the current template cannot be used instead.
+    // Test: `waits_for_an_unknown_revision`.
     if group.snapshot.revision.is_none() {
         timers.requeue(RETRY_DELAY);
         return Err(Obstacle::Pending);
@@ -85,10 +89,11 @@ pub(super) fn assess(group: &GroupContext<'_>, timers: &mut Timers) -> Result<Wo
     Ok(Workers::Create(domain))
 }
 
-/// Returns the domain of the leader's node, or `None` if the workers need not share it.
+/// Returns the topology domain (such as the rack) of the leader's node, or `None` if the workers
+/// may run anywhere.
 ///
-/// Fails until the leader is bound to a node with that label. An empty value counts as missing,
-/// because it identifies no domain.
+/// Fails until the leader is bound to a node that has the topology label. An empty label value
+/// counts as missing.
 fn topology_domain(group: &GroupContext<'_>) -> Result<Option<TopologyDomain>, Obstacle> {
     let Some(key) = &leader_topology(&group.spec) else {
         return Ok(None);
@@ -120,7 +125,8 @@ fn topology_domain(group: &GroupContext<'_>) -> Result<Option<TopologyDomain>, O
 fn check_pod_names(group: &GroupContext<'_>) -> Result<(), Obstacle> {
     let mut awaits_deletion = false;
     for (ordinal, pod) in &group.snapshot.pods_with_worker_names {
-        // The StatefulSet controller adopts or reports an ownerless pod.
+        // Skip names that the group does not need. Also skip a pod without a controller, because
+        // the StatefulSet controller adopts it or reports the conflict.
         if !(1..group.size()).contains(ordinal) || pod.meta.controller_ref.is_none() {
             continue;
         }
@@ -132,7 +138,7 @@ fn check_pod_names(group: &GroupContext<'_>) -> Result<(), Obstacle> {
         awaits_deletion = true;
     }
     if awaits_deletion {
-        // The deletion triggers a reconcile.
+        // No requeue is needed, because the old pod's deletion triggers a reconcile.
         return Err(Obstacle::Pending);
     }
     Ok(())
@@ -146,11 +152,12 @@ fn will_be_removed(group: &GroupContext<'_>, pod: &Pod) -> bool {
     pod.meta.is_terminating() || is_sts_deleted
 }
 
-/// Returns the remaining delay before a deleted worker StatefulSet is recreated.
+/// Returns how long to wait before recreating a deleted worker StatefulSet.
 ///
 /// If the cache still shows a deleted leader, the garbage collector removes every StatefulSet that
-/// is created for it. To slow that loop, the n-th replacement waits until 2^n seconds after the
-/// previous creation. A creation time in the future indicates clock skew and causes no delay.
+/// is created for that leader. To slow this loop, the n-th replacement waits until 2^n seconds
+/// after the previous creation. A creation time in the future indicates clock skew and causes no
+/// delay.
 // Tests: `repeatedly_deleted_sts_is_recreated_with_backoff`, `sts_backoff_tolerates_clock_skew`.
 fn recreate_delay(group: &GroupContext<'_>, now: Timestamp) -> Option<Duration> {
     let deletions = group.snapshot.deleted_worker_sts?;
@@ -162,7 +169,8 @@ fn recreate_delay(group: &GroupContext<'_>, now: Timestamp) -> Option<Duration> 
         .filter(|remaining| !remaining.is_zero())
 }
 
-/// Checks the existing StatefulSet that has the desired name.
+/// Checks whether `sts`, which already has the name of the worker StatefulSet, belongs to this
+/// leader.
 fn assess_existing(
     group: &GroupContext<'_>,
     sts: &StatefulSet,
@@ -179,13 +187,14 @@ fn assess_existing(
     }
 }
 
-/// Returns whether the workers of `sts` wait in another gang than their leader.
+/// Returns whether the group must be recreated because the unscheduled workers of `sts` are in a
+/// different gang (PodGroup) from their leader.
 ///
-/// Once a worker has been scheduled, the group is kept, because the gangs do not block each other.
-/// It is also kept while `sts` is terminating, because the next StatefulSet is built for this
-/// leader.
-// Tests:
-// `group_whose_leader_and_workers_join_different_gangs_is_recreated`, `split_group_is_recreated_only_if_its_leader_has_a_gang_of_its_own`.
+/// Returns false once a worker is scheduled, because the two gangs then do not block each other.
+/// Also returns false while `sts` is terminating, because its replacement will join the leader's
+/// gang.
+// Tests: `group_whose_leader_and_workers_join_different_gangs_is_recreated`,
+// `split_group_is_recreated_only_if_its_leader_has_a_gang_of_its_own`.
 fn waits_in_another_gang(group: &GroupContext<'_>, sts: &StatefulSet) -> bool {
     let snapshot = group.snapshot;
     let has_scheduled_worker = snapshot
@@ -204,7 +213,7 @@ fn name_conflict(group: &GroupContext<'_>, message: String) -> Obstacle {
     }
 }
 
-/// Builds the creation of the worker StatefulSet, from the spec at the leader's revision.
+/// Builds the step that creates the worker StatefulSet, from the spec at the leader's revision.
 pub(super) fn create(group: &GroupContext<'_>, domain: Option<&TopologyDomain>) -> Step {
     let pod_group = group
         .snapshot
@@ -229,8 +238,8 @@ pub(super) fn create(group: &GroupContext<'_>, domain: Option<&TopologyDomain>) 
         .event_on_failure(failure(group))
 }
 
-/// Builds the event for the workers of a replaced or added group. While a set first starts, every
-/// group gets workers, and the set's own events already say so.
+/// Builds the event that reports the creation of a worker StatefulSet. Returns `None` during the
+/// set's first start, because an event for every group would only be noise.
 fn created(group: &GroupContext<'_>) -> Option<Event> {
     if !has_been_available(&group.lws.status.conditions) {
         return None;

@@ -54,7 +54,8 @@ fn stored(fixture: &mut Fixture) -> Vec<NodeFailure> {
     failures.map(decode).collect()
 }
 
-/// Reconciles group 0, and returns the nodes of each stored failure. Its `node` is a capital.
+/// Reconciles group 0, and returns the nodes of each stored failure. The node that the failure
+/// singles out (its field `node`) is in upper case.
 fn blamed(fixture: &mut Fixture) -> Vec<String> {
     let describe = |it: NodeFailure| match &*it.node {
         "" => it.against().concat(),
@@ -227,7 +228,7 @@ fn crash_counts_against_every_node_of_the_group() {
 }
 
 #[test]
-fn failure_says_whether_the_group_had_been_ready_and_its_revision_had_worked() {
+fn failure_says_whether_the_group_and_its_revision_had_been_available() {
     for (was_ready, working, revision) in [(true, REVISION, ""), (false, "older", REVISION)] {
         let mut fixture = avoiding(json!({}));
         set_status(&mut fixture, json!({"everAvailableRevisions": [working]}));
@@ -268,7 +269,7 @@ fn missed_deadline_counts_against_the_nodes_that_can_have_caused_it() {
 }
 
 #[test]
-fn pod_that_cannot_pull_its_image_makes_its_node_only_a_suspect() {
+fn image_pull_failure_counts_against_its_node_without_singling_it_out() {
     let mut fixture = avoiding(json!({"failurePolicy": {"startupDeadlineSeconds": 60}}));
     for pod in PODS {
         set_readiness(&mut fixture, pod, "False");

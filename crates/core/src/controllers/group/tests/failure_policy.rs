@@ -336,7 +336,7 @@ fn leader_that_is_evicted_for_its_group_does_not_name_its_node() {
         (Value::Null, EVICTED, false, Some(Some("n"))),
         (json!({}), "PreemptionByScheduler", true, Some(Some("n"))),
         (json!({}), EVICTED, false, Some(None)),
-        // A move is no failure.
+        // A surge eviction is not a failure.
         (json!({}), EVICTED, true, None),
     ] {
         let mut fixture = Fixture::running(json!({"disruptionPolicy": policy}));
@@ -542,7 +542,7 @@ fn grace_period_after_a_crash_applies_if_the_leader_exits_later() {
     let mut fixture = serving(json!({"failurePolicy": {"crashGracePeriodSeconds": 2}}));
     fixture.restart(LEADER);
     fixture.reconcile(LEADER);
-    // The leader ends with its node, so its exit is no failure of the workload.
+    // The leader exits because its node shuts down, so the workload is not at fault.
     set_node(&mut fixture, "n", "False", 0);
     fixture.set_phase(LEADER, "Failed");
     let result = fixture.reconcile(LEADER);

@@ -438,7 +438,7 @@ impl Fixture {
                     json!({"metadata": {"deletionTimestamp": now}}),
                 )
             }
-            // An eviction meets a closed budget.
+            // Checks change nothing, and the disruption budget refuses every eviction.
             Intent::Verify { .. } | Intent::Evict { .. } => return,
             other => panic!("unexpected write: {other:?}"),
         };

@@ -272,7 +272,8 @@ fn sts_named_after_the_leader_pod_stays_in_use() {
 #[test]
 fn duplicate_workers_do_not_affect_the_group() {
     let mut fixture = serving(json!({}));
-    // This settles the worker record, which a second set of workers must not break.
+    // This stores the workers' UIDs on the leader. A second set of workers must not cause a
+    // mismatch.
     fixture.reconcile(LEADER);
     let sts = stateful_set(LEADER).uid("duplicate").of_lws("x");
     fixture.add(sts.controlled_by("Pod", LEADER, LEADER).replicas(2));

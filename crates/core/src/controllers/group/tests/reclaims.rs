@@ -1,4 +1,5 @@
-//! The group controller's part in a yield: it deletes the group and gates its replacement.
+//! How the group controller deletes a group that `status.reclaims` selects, to reclaim its
+//! capacity.
 
 use serde_json::{Value, json};
 
@@ -6,7 +7,7 @@ use super::fixture::{Fixture, assert_no_op, time};
 use crate::model::Kind;
 use crate::testing::owner;
 
-/// Builds a partial group 0 that was told to yield at second 0.
+/// Builds a partially scheduled group 0 that `status.reclaims` selected at second 0.
 fn marked_for_reclaim() -> Fixture {
     let mut fixture = Fixture::running(json!({
         "capacityPolicy": {"schedulingDeadlineSeconds": 60},
@@ -31,7 +32,7 @@ fn set_reclaims(fixture: &mut Fixture, reclaims: Value) {
 }
 
 #[test]
-fn yield_checks_the_set_and_the_unplaced_pod_and_is_not_a_failure() {
+fn reclaim_checks_the_set_and_the_unscheduled_pod_and_is_not_a_failure() {
     let mut fixture = marked_for_reclaim();
     let result = fixture.reconcile("x-0");
     assert_eq!(result.version_checks(), [true, true, false]);
@@ -45,7 +46,7 @@ fn yield_checks_the_set_and_the_unplaced_pod_and_is_not_a_failure() {
         result.events(),
         [
             "GroupReclaimed: Pod x-0-2 is unschedulable, deleted leader pod x-0 so that group 0 can \
-          free its nodes for other partial groups, such as that of y-1"
+          free its nodes for other partially scheduled groups, such as that of y-1"
         ]
     );
     assert_eq!(result.plan.failure, None);
@@ -57,7 +58,7 @@ fn yield_checks_the_set_and_the_unplaced_pod_and_is_not_a_failure() {
 }
 
 #[test]
-fn group_is_kept_if_the_yield_no_longer_applies() {
+fn group_is_kept_if_the_reclaim_no_longer_applies() {
     let changes: [fn(&mut Fixture); 5] = [
         |it| it.edit_pod("x-0-2", json!({"spec": {"nodeName": "n"}})),
         |it| {
@@ -81,7 +82,7 @@ fn group_is_kept_if_the_yield_no_longer_applies() {
 }
 
 #[test]
-fn group_does_not_yield_if_it_is_foreign_or_would_lose_its_claims() {
+fn group_is_not_reclaimed_if_it_is_foreign_or_would_lose_its_claims() {
     let changes: [fn(&mut Fixture); 2] = [
         |it| it.set_owners(Kind::Pod, "x-0", &owner("StatefulSet", "x", "other")),
         Fixture::endanger_claims,
@@ -95,7 +96,7 @@ fn group_does_not_yield_if_it_is_foreign_or_would_lose_its_claims() {
     }
 }
 
-/// Builds a placed group 0 that was told to yield, and one of whose images cannot be pulled.
+/// Builds a scheduled group 0 that `status.reclaims` selects, with an image that cannot be pulled.
 fn marked_as_non_serving() -> Fixture {
     let mut fixture = marked_for_reclaim();
     let container = json!({"name": "c", "restartCount": 0, "state": {"waiting": {"reason": "ImagePullBackOff"}}});
@@ -108,20 +109,22 @@ fn marked_as_non_serving() -> Fixture {
 }
 
 #[test]
-fn group_that_cannot_serve_gives_way() {
+fn group_that_cannot_serve_is_deleted_to_reclaim_its_capacity() {
     let mut fixture = marked_as_non_serving();
     let result = fixture.reconcile("x-0");
     assert_eq!(result.version_checks(), [true, true, false]);
     assert!(fixture.is_terminating(Kind::Pod, "x-0"));
     assert_eq!(
         result.events(),
-        ["GroupReclaimed: Group 0 cannot serve, deleted leader pod x-0 to free its room for y-1"]
+        [
+            "GroupReclaimed: Group 0 cannot serve, deleted leader pod x-0 to free its capacity for y-1"
+        ]
     );
     assert_eq!(result.plan.failure, None);
 }
 
 #[test]
-fn group_does_not_give_way_unless_it_is_told_to_and_still_cannot_serve() {
+fn group_is_reclaimed_only_if_it_is_selected_and_still_cannot_serve() {
     let changes: [fn(&mut Fixture); 3] = [
         |it| it.edit_pod("x-0-2", json!({"status": {"containerStatuses": []}})),
         |it| set_reclaims(it, Value::Null),
@@ -134,7 +137,7 @@ fn group_does_not_give_way_unless_it_is_told_to_and_still_cannot_serve() {
     }
 }
 
-/// Builds a group 0 that was told to yield, and whose last worker a quota rejects.
+/// Builds a group 0 that `status.reclaims` selects, and whose last worker a quota rejects.
 fn marked_for_quota_reclaim() -> Fixture {
     let mut fixture = Fixture::running(json!({
         "capacityPolicy": {},
@@ -151,7 +154,7 @@ fn marked_for_quota_reclaim() -> Fixture {
 }
 
 #[test]
-fn yield_of_quota_checks_the_worker_stateful_set() {
+fn reclaim_of_quota_checks_the_worker_stateful_set() {
     let mut fixture = marked_for_quota_reclaim();
     let result = fixture.reconcile("x-0");
     let kinds = result.steps().iter().map(|it| it.intent.target().kind);

@@ -235,7 +235,8 @@ fn rejected_leader_without_a_replacement_is_forgotten() {
 
 #[test]
 fn rejected_hash_leader_stays_for_the_backoff_without_using_the_restart_limit() {
-    // A replacement is admitted one backoff after its creation, and then waits a whole one too.
+    // A replacement loses its gate one backoff after its creation. If it is rejected then, it waits
+    // for a full backoff too.
     for rejected_at in [0, 120] {
         let mut fixture = serving(with_backoff(json!({"maxGroupRestarts": 0})));
         fixture.now_seconds = rejected_at;

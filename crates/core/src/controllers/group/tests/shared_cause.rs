@@ -181,7 +181,7 @@ fn period_is_the_startup_deadline_until_a_replacement_is_ready() {
 #[test]
 fn unready_deadline_waits_for_a_lost_node_and_starts_again_when_it_returns() {
     let mut fixture = ready_groups(1, json!({}));
-    for name in ["n", "spare"] {
+    for name in ["n", "other"] {
         set_node(&mut fixture, name, "True", -1000);
     }
     fixture.edit_pod("x-0-1", json!({"spec": {"nodeName": "lost"}}));
@@ -196,7 +196,7 @@ fn unready_deadline_waits_for_a_lost_node_and_starts_again_when_it_returns() {
     );
 }
 
-/// Builds groups that got their nodes at second 0, and have a worker that was never ready.
+/// Builds groups that were scheduled at second 0, and have a worker that was never ready.
 fn never_ready(replicas: u32, policy: Value) -> Fixture {
     let mut fixture = Fixture::new(json!({"replicas": replicas, "failurePolicy": policy}));
     fixture.set_leader_sts(replicas.try_into().unwrap(), REVISION);
@@ -391,9 +391,10 @@ fn on_gpu_pool() -> Fixture {
 }
 
 #[test]
-fn group_leaves_its_lost_nodes_only_if_it_has_somewhere_to_go() {
-    // The lost, the additional and the cordoned nodes of the pool.
-    for (lost, surge_group, cordoned, surge_evictions) in [
+fn group_on_lost_nodes_is_recreated_only_if_other_nodes_can_run_it() {
+    // The columns are the pool's lost, additional and cordoned nodes, and whether the group is
+    // recreated.
+    for (lost, additional, cordoned, is_recreated) in [
         ("x-0-1 x-0-2", "", "", false),
         ("x-0-1 x-0-2", "a", "", false),
         ("x-0-1 x-0-2", "a b", "", true),
@@ -406,7 +407,7 @@ fn group_leaves_its_lost_nodes_only_if_it_has_somewhere_to_go() {
         for name in lost.split_whitespace() {
             set_gpu_node(&mut fixture, name, "Unknown", 0);
         }
-        for name in surge_group.split_whitespace() {
+        for name in additional.split_whitespace() {
             set_gpu_node(&mut fixture, name, "True", -1000);
         }
         for name in cordoned.split_whitespace() {
@@ -417,8 +418,8 @@ fn group_leaves_its_lost_nodes_only_if_it_has_somewhere_to_go() {
         fixture.reconcile("x-0");
         let is_deleted = fixture.is_terminating(Kind::Pod, "x-0");
         assert_eq!(
-            is_deleted, surge_evictions,
-            "{lost} / {surge_group} / {cordoned}"
+            is_deleted, is_recreated,
+            "{lost} / {additional} / {cordoned}"
         );
     }
 }
@@ -512,7 +513,7 @@ fn with_lost_pool() -> Fixture {
 #[test]
 fn terminating_or_foreign_pod_on_another_lost_node_does_not_hold_a_group_back() {
     let other = || worker("x", 1, 1).on_node("a").ready();
-    for (case, pod, surge_evictions) in [
+    for (case, pod, is_recreated) in [
         ("member", other(), false),
         ("terminating", other().terminating_at(time(0)), true),
         ("not a member", other().name("copy"), true),
@@ -526,7 +527,7 @@ fn terminating_or_foreign_pod_on_another_lost_node_does_not_hold_a_group_back() 
         fixture.reconcile("x-0");
         assert_eq!(
             fixture.is_terminating(Kind::Pod, "x-0"),
-            surge_evictions,
+            is_recreated,
             "{case}"
         );
     }

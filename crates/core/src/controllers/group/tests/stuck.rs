@@ -1,4 +1,5 @@
-//! Pods that do not go. A pod that is deleted at second 0 has its deadline at second 30.
+//! Pods that are stuck terminating. The grace period of a pod deleted at second 0 ends at second
+//! 30.
 
 use lws_api::names::EXHAUSTED_FINALIZER;
 use serde_json::json;

@@ -1,9 +1,9 @@
-//! Passes `minReadySeconds` on to the leader Deployment.
+//! Computes `minReadySeconds` for the leader Deployment.
 //!
 //! The Deployment sees only leader pods. When a worker fails, the group controller makes the leader
 //! unready through a readiness gate. If that controller is down, the Deployment would count a
-//! broken group as available and delete another old one. So the Deployment gets a higher
-//! `minReadySeconds` until the controller has seen each new group become available.
+//! failed group as available and delete another old group. So the Deployment gets a higher
+//! `minReadySeconds` until lws has seen each new group become available.
 
 use std::sync::Arc;
 
@@ -15,12 +15,13 @@ use crate::model::availability::available_at;
 use crate::model::{GroupView, Pod};
 use crate::resources::group_size;
 
-/// The seconds added to `minReadySeconds`, and thus the longest controller outage that is covered.
-/// The limit keeps one flapping leader from blocking the rollout indefinitely.
+/// Seconds added to the Deployment's `minReadySeconds`, so that a rollout does not advance during a
+/// controller outage of up to this length. The margin is finite so that one flapping leader cannot
+/// block the rollout forever.
 const OUTAGE_MARGIN_SECONDS: i32 = 120;
 
-/// Returns `minReadySeconds` for the Deployment, so that no `not_yet_available` leader is
-/// available.
+/// Returns a `minReadySeconds` that is high enough for the Deployment to count none of the
+/// `not_yet_available` leaders as available.
 ///
 /// For example, with `minReadySeconds: 30`, a new leader becomes ready at second 0, and a worker is
 /// briefly unready until second 20. The group is available at second 50, so the Deployment gets 30
@@ -28,13 +29,13 @@ const OUTAGE_MARGIN_SECONDS: i32 = 120;
 pub(super) fn seconds(snapshot: &LwsSnapshot, not_yet_available: &[&Pod], now: Timestamp) -> i32 {
     let spec = &snapshot.lws.spec;
     let mut seconds = spec.min_ready_seconds();
-    // Without `minReadySeconds`, a ready group is available at once, so there is no period for a
-    // margin to protect.
+    // Without `minReadySeconds`, a ready group is available at once, so add no safety margin.
     // Test: `min_ready_seconds_is_raised_only_for_a_live_ready_leader_with_workers`.
     if seconds == 0 {
         return 0;
     }
-    // A group without workers needs no margin, because the Deployment sees its only pod.
+    // Add the safety margin only for groups with workers, because the Deployment sees only the
+    // leader pod.
     // Test: `min_ready_seconds_is_raised_only_for_a_live_ready_leader_with_workers`.
     if !not_yet_available.is_empty() && group_size(spec) > 1 {
         let delays = not_yet_available
@@ -47,9 +48,8 @@ pub(super) fn seconds(snapshot: &LwsSnapshot, not_yet_available: &[&Pod], now: T
     seconds
 }
 
-/// Returns the leaders of the *unconfirmed* groups of a revision: the leader is ready, but not all
-/// pods have been ready for `minReadySeconds`. A leader that is leaving is left out, because the
-/// Deployment does not count it.
+/// Returns the ready leaders of a revision whose group has not yet been fully ready for
+/// `minReadySeconds`. Terminating leaders are left out, because the Deployment does not count them.
 // Test: `min_ready_seconds_is_raised_only_for_a_live_ready_leader_with_workers`.
 pub(super) fn not_yet_available<'a>(
     snapshot: &'a LwsSnapshot,
@@ -64,7 +64,8 @@ pub(super) fn not_yet_available<'a>(
         .collect()
 }
 
-/// Returns the seconds by which a group became ready later than its leader, up to `now`.
+/// Returns how many seconds after its leader the whole group became ready. For a group that is
+/// still unready, counts up to `now`.
 ///
 /// A worker can fail and recover before its leader is marked unready. `minReadySeconds` then starts
 /// again for the group, but not for the Deployment.

@@ -1,12 +1,14 @@
-//! Decides which gated leaders have a free place in their set, for `groupIdentity: Hash`.
+//! Decides which new leaders may lose their scheduling gate, for `groupIdentity: Hash`.
 //!
 //! A ReplicaSet replaces a leader as soon as it starts terminating, while its group still occupies
-//! resources. New leaders therefore start with a scheduling gate. All gated leaders are decided
-//! from one snapshot, so two never take the same [slot](LeaderCounts::occupied).
+//! nodes. New leaders therefore start with a scheduling gate. Each needs a free
+//! [slot](LeaderCounts::occupied): one of the `spec.replicas` places in its ReplicaSet. All leaders
+//! are decided from one snapshot, so two never take the same slot.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use jiff::Timestamp;
 use lws_api::leaderworkerset::{GroupReplacementPolicy, MAX_UNREPLACED_GROUPS};
 use lws_api::names::label;
 
@@ -19,42 +21,47 @@ use crate::model::{FOREGROUND_FINALIZER, ObjectKey, Pod, state};
 pub(super) struct ReplacementInput<'a> {
     /// All leaders and workers.
     pub pods: &'a [Arc<Pod>],
-    /// Those of them that are [stuck](crate::cache::Cache::stuck_at).
+    /// The pods that are [stuck](crate::cache::Cache::stuck_at) terminating. No replacement waits
+    /// for them.
     pub stuck: BTreeSet<&'a ObjectKey>,
     /// Revision of the Deployment; empty if the LeaderWorkerSet controls none.
     pub revision: &'a str,
-    /// Desired number of groups, and the spares that may start.
+    /// `spec.replicas`, plus the surge groups that may start for evictions.
     pub replicas: usize,
-    /// Desired groups plus `maxSurge`, or plus the spares if there are more of them.
+    /// `spec.replicas`, plus the larger of `maxSurge` and the number of surge groups for evictions.
     pub max_groups: usize,
     /// Number of groups that the Deployment keeps ready during a rollout.
     pub min_ready: usize,
     /// Determines whether a replacement waits until the group it replaces is gone.
     pub policy: GroupReplacementPolicy,
-    /// The revisions of the groups that have yielded, by key. Their replacements stay gated.
+    /// The revision of each group that lws deleted to reclaim its capacity, by group key. The
+    /// replacements of these groups stay gated.
     pub reclaimed: BTreeMap<&'a str, &'a str>,
-    /// The stored result of [`unreplaced_groups`].
+    /// `status.unreplacedGroups`: the terminating groups that get no replacement.
     pub unreplaced: &'a [String],
 }
 
-/// Returns whether the place of each gated leader is free, in order of priority. `is_shrinking`
-/// tells whether a leader's ReplicaSet may be about to lose replicas.
+/// Decides for each gated leader whether it may start or must wait, in order of priority.
+/// `is_shrinking` tells whether a leader's ReplicaSet may be about to lose replicas.
 ///
 /// For example, with 4 replicas and `PostTermination`, 2 groups run, 1 is terminating and 2 leaders
-/// are gated. Both have a slot. The terminating group delays one of them, so the older one starts.
+/// are gated. One leader must wait for the terminating group, so only the older leader starts.
 pub(super) fn start_decisions<'a>(
     input: &ReplacementInput<'a>,
     is_shrinking: impl Fn(&Pod) -> bool,
 ) -> Starts<'a> {
     let (gated, in_backoff) = gated_leaders(input.pods);
     let ranked = with_slots(input, gated);
-    // Leaders of a ReplicaSet are interchangeable, so each terminating group that gets a
-    // replacement keeps one leader at the end of the queue gated. The other leaders, such as those
-    // of a scale-up, need not wait. Test: `leaders_wait_for_a_slot_and_for_terminating_groups`.
+    // Each terminating group delays one replacement. Leaders of a ReplicaSet are interchangeable,
+    // so keep that many leaders gated at the end of the queue. The rest, such as those of a
+    // scale-up, need not wait.
+    // Test: `leaders_wait_for_a_slot_and_for_terminating_groups`.
     let groups = blocking_groups(input);
     let free = ranked.len().saturating_sub(groups);
-    // A group that has yielded keeps the last leader of its revision gated. Tests:
-    // `each_yielded_group_blocks_one_leader`, `yield_delays_only_a_leader_of_its_revision`.
+    // For each group that was deleted to reclaim its capacity, keep the last queued leader of that
+    // revision gated.
+    // Tests: `each_reclaimed_group_blocks_one_leader`,
+    // `reclaim_delays_only_a_leader_of_its_revision`.
     let mut revisions = reclaimed_revisions(input);
     let mut reclaimed = Vec::new();
     for (rank, (leader, _)) in ranked.iter().enumerate().take(free).rev() {
@@ -66,7 +73,7 @@ pub(super) fn start_decisions<'a>(
     }
     let mut start_decisions = Starts::new();
     for (rank, (leader, slot)) in ranked.into_iter().enumerate() {
-        let place = if slot == Slot::None {
+        let decision = if slot == Slot::None {
             Start::Wait(WaitReason::Surplus)
         } else if rank >= free {
             Start::Wait(WaitReason::OldGroupTerminating { groups })
@@ -77,7 +84,7 @@ pub(super) fn start_decisions<'a>(
         } else {
             Start::Now
         };
-        start_decisions.push((leader, place));
+        start_decisions.push((leader, decision));
     }
     for leader in in_backoff {
         start_decisions.push((leader, Start::Wait(WaitReason::RestartBackoff)));
@@ -85,22 +92,22 @@ pub(super) fn start_decisions<'a>(
     start_decisions
 }
 
-/// The replica slot available to a gated leader, in order of priority.
+/// Which replica slot of its ReplicaSet a gated leader can take. Earlier variants start first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Slot {
     /// A slot in the current revision.
     New,
-    /// The slot of a failed old group that the rollout still depends on.
+    /// The slot of a failed old group, which is recreated because the rollout cannot remove it yet.
     Old,
     /// The ReplicaSet is full, or is being scaled down by the rollout.
     None,
 }
 
-/// Returns the gated leaders that are queued, oldest first, and those that wait for the backoff of
-/// an exited leader.
+/// Returns two lists of gated leaders: the queue of leaders to start, oldest first, and those that
+/// wait for the restart backoff of an exited leader.
 ///
-/// The replacement of an exited leader is the newest leader of the same ReplicaSet. It is not
-/// queued, or a terminating group would block it instead of a leader that could otherwise start.
+/// The newest gated leader in the ReplicaSet of an exited leader counts as its replacement. It is
+/// left out of the queue, so that a terminating group delays a leader that could otherwise start.
 // Test: `leaders_wait_for_a_slot_and_for_terminating_groups`.
 fn gated_leaders(pods: &[Arc<Pod>]) -> (Vec<&Arc<Pod>>, Vec<&Arc<Pod>>) {
     let mut gated: Vec<_> = leaders(pods)
@@ -117,8 +124,8 @@ fn gated_leaders(pods: &[Arc<Pod>]) -> (Vec<&Arc<Pod>>, Vec<&Arc<Pod>>) {
     (gated, in_backoff)
 }
 
-/// Sorts the `gated` leaders by slot, then by age. By age alone, leaders that stay gated anyway
-/// could starve those that have a slot.
+/// Assigns a replica slot to each `gated` leader, and sorts by slot and then by age. Sorted by age
+/// alone, leaders without a slot could block the leaders that have one.
 // Test: `leaders_wait_for_a_slot_and_for_terminating_groups`.
 fn with_slots<'a>(
     input: &ReplacementInput<'a>,
@@ -135,7 +142,8 @@ fn with_slots<'a>(
     let keeps_old = keeps_old_groups(input);
     let mut ranked = Vec::new();
     for leader in gated {
-        // The older gated leaders of the same ReplicaSet have already claimed their slots.
+        // The counts include the older gated leaders of this ReplicaSet, which get their slots
+        // first.
         let counts = by_replica_set.entry(replica_set_key(leader)).or_default();
         let slot = if counts.occupied().saturating_add(counts.gated) >= input.replicas {
             Slot::None
@@ -155,11 +163,11 @@ fn with_slots<'a>(
 
 /// Returns whether the Deployment must keep all old groups until more new ones are ready.
 ///
-/// A failed old group is then replaced on its own revision. Otherwise a stuck rollout would lose
+/// If so, a failed old group is recreated on its old revision. Otherwise a stuck rollout would lose
 /// its serving groups one by one.
 ///
-/// The rule is the Deployment's own: it removes an old group only while it has more groups than the
-/// floor plus the new ones that are still starting.
+/// This mirrors the Deployment controller, which removes an old pod only while there are more pods
+/// than the required minimum plus the unready new pods.
 // Test: `failed_old_group_is_replaced_while_the_rollout_is_stuck`.
 fn keeps_old_groups(input: &ReplacementInput<'_>) -> bool {
     let live = || leaders(input.pods).filter(|leader| LeaderState::from_pod(leader).is_live());
@@ -183,11 +191,12 @@ fn is_desired(leader: &Pod, revision: &str) -> bool {
     !revision.is_empty() && leader.meta.label(label::REVISION) == revision
 }
 
-/// Counts the groups that each block one replacement.
+/// Counts the groups that each keep one new leader gated, as `groupReplacementPolicy` requires.
 fn blocking_groups(input: &ReplacementInput<'_>) -> usize {
     match input.policy {
-        // The ReplicaSet replaces an exhausted leader too, but that group must not start again
-        // until the user acts. Test: `leaders_wait_for_a_slot_and_for_terminating_groups`.
+        // The ReplicaSet also replaces the leader of a group that exceeded its restart limit. Keep
+        // that replacement gated until the user recovers the group.
+        // Test: `leaders_wait_for_a_slot_and_for_terminating_groups`.
         GroupReplacementPolicy::Immediate => leaders(input.pods)
             .filter(|leader| LeaderState::from_pod(leader) == LeaderState::Exhausted)
             .count(),
@@ -199,46 +208,30 @@ fn blocking_groups(input: &ReplacementInput<'_>) -> usize {
     }
 }
 
-/// Returns the keys of the terminating groups that get no replacement, in a set that has
-/// `start_decisions` for groups. They block no leader.
+/// Returns the keys of the terminating groups that get no replacement, if the set may run `slots`
+/// groups. No new leader has to wait for these groups.
 ///
 /// The result is stored in the status, because it cannot be derived later. For example, a set is
-/// scaled from 3 groups to 1, and the remaining group fails. Once its pods are gone, its
-/// replacement would seem to replace one of the two groups that are still terminating, and would
-/// wait for it.
+/// scaled from 3 groups to 1, and the remaining group fails. Without the list, its replacement
+/// would wait for the two scaled-down groups to finish terminating.
 // Test: `replacement_waits_only_for_the_group_that_it_replaces`.
-pub(super) fn unreplaced_groups(
-    input: &ReplacementInput<'_>,
-    start_decisions: usize,
-) -> Vec<String> {
+pub(super) fn unreplaced_groups(input: &ReplacementInput<'_>, slots: usize) -> Vec<String> {
     if input.policy == GroupReplacementPolicy::Immediate {
         return Vec::new();
     }
-    let (known, mut others): (Vec<_>, Vec<_>) = terminating_groups(input)
+    let (recorded, mut candidates): (Vec<_>, Vec<_>) = terminating_groups(input)
         .into_iter()
         .partition(|(id, _)| id.is_in(input.unreplaced));
-    let admitted = leaders(input.pods).filter(|leader| {
-        LeaderState::from_pod(leader) == LeaderState::Admitted
-            && leader.meta.controller_ref.is_some()
-            && !leader.is_terminal()
-    });
-    let vacancies = start_decisions.saturating_sub(admitted.count());
-    // More groups may be terminating than there are vacant places. Those that have failed get the
-    // places first, and then those that were deleted last. The rest get no replacement.
-    // Test: `group_whose_place_is_vacant_gets_a_replacement`.
-    others.sort_by_cached_key(|(_, members)| {
-        let has_failed = members
-            .iter()
-            .any(|pod| pod.meta.has_finalizer(FOREGROUND_FINALIZER));
-        let deleted = members
-            .iter()
-            .filter_map(|pod| pod.meta.deletion_timestamp)
-            .min();
-        (is_exhausted(members), has_failed, deleted)
-    });
-    others.truncate(others.len().saturating_sub(vacancies));
+
+    // Each vacant slot allows one replacement. If more groups are terminating than slots are
+    // vacant, the groups with the lowest priority get no replacement.
+    // Test: `group_whose_slot_is_vacant_gets_a_replacement`.
+    let excess = candidates.len().saturating_sub(vacant_slots(input, slots));
+    candidates.sort_by_cached_key(|(_, members)| ReplacementPriority::of(members));
+    let lowest_priority = candidates.into_iter().take(excess);
+
     let mut keys = Vec::new();
-    for (id, members) in known.into_iter().chain(others) {
+    for (id, members) in recorded.into_iter().chain(lowest_priority) {
         if let GroupId::Index(key) = id
             && !is_exhausted(&members)
             && keys.len() < MAX_UNREPLACED_GROUPS
@@ -250,12 +243,42 @@ pub(super) fn unreplaced_groups(
     keys
 }
 
+/// Counts how many of the set's `slots` for groups are not taken by an ungated, active leader.
+fn vacant_slots(input: &ReplacementInput<'_>, slots: usize) -> usize {
+    let admitted = leaders(input.pods).filter(|leader| {
+        LeaderState::from_pod(leader) == LeaderState::Admitted
+            && leader.meta.controller_ref.is_some()
+            && !leader.is_terminal()
+    });
+    slots.saturating_sub(admitted.count())
+}
+
+/// Ranks terminating groups for getting a replacement. From highest to lowest: groups that exceeded
+/// their restart limit, other failed groups, and then the most recently deleted groups.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct ReplacementPriority {
+    is_exhausted: bool,
+    has_failed: bool,
+    deleted_at: Option<Timestamp>,
+}
+
+impl ReplacementPriority {
+    fn of(members: &[&Pod]) -> Self {
+        let pods = || members.iter().map(|pod| &pod.meta);
+        Self {
+            is_exhausted: is_exhausted(members),
+            has_failed: pods().any(|pod| pod.has_finalizer(FOREGROUND_FINALIZER)),
+            deleted_at: pods().filter_map(|pod| pod.deletion_timestamp).min(),
+        }
+    }
+}
+
 fn is_exhausted(members: &[&Pod]) -> bool {
     members.iter().any(|pod| pod.is_exhausted())
 }
 
-/// Returns the revision of each yielded group that its ReplicaSet replaces, because its leader was
-/// deleted.
+/// Returns the revision of each group whose leader lws has already deleted to reclaim its capacity.
+/// The ReplicaSet creates a replacement for each of these leaders.
 fn reclaimed_revisions<'a>(input: &ReplacementInput<'a>) -> Vec<&'a str> {
     let mut replaced = input.reclaimed.clone();
     for leader in leaders(input.pods) {
@@ -266,11 +289,11 @@ fn reclaimed_revisions<'a>(input: &ReplacementInput<'a>) -> Vec<&'a str> {
     replaced.into_values().collect()
 }
 
-/// Counts the groups that are about to be deleted.
+/// Counts the groups above `max_groups`, which their ReplicaSet is about to delete.
 ///
 /// ReplicaSets scale concurrently, so a new leader can appear before the old one terminates.
-/// Leaders without a controller are excluded because nothing will delete them, and exited ones
-/// because their replacements count for them.
+/// Leaders without a controller do not count, because nothing will delete them. Exited leaders do
+/// not count, because their replacements already do.
 // Tests: `leaders_wait_for_a_slot_and_for_terminating_groups`,
 // `leader_removed_from_its_replica_set_is_replaced`.
 fn surplus_groups(input: &ReplacementInput<'_>) -> usize {
@@ -283,7 +306,7 @@ fn surplus_groups(input: &ReplacementInput<'_>) -> usize {
         .saturating_sub(input.max_groups)
 }
 
-/// The identity of a group: its index label, or without one the name of its leader.
+/// Identifies a group by its index label, or by the name of its leader if the label is missing.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum GroupId<'a> {
     Index(&'a str),
@@ -299,8 +322,8 @@ impl GroupId<'_> {
     }
 }
 
-/// Returns the pods of each group that has no live leader, except for stuck pods.
-/// [`reclaimed_revisions`] lists the groups that have yielded.
+/// Returns the pods of each group whose leader is terminating or gone. Leaves out stuck pods, and
+/// groups that lws deleted to reclaim their capacity (see [`reclaimed_revisions`]).
 // Test: `replacement_waits_for_containers_but_not_for_stuck_pods`.
 fn terminating_groups<'a>(input: &ReplacementInput<'a>) -> BTreeMap<GroupId<'a>, Vec<&'a Pod>> {
     let pods = input.pods;

@@ -13,8 +13,8 @@ use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::model::Pod;
 use crate::model::state::RestartCounts;
 
-/// Gives `leader` the highest count that a deleted group of its revision left behind. Returns
-/// whether any count changed.
+/// Gives `leader` the highest restart count that a deleted group of its revision left behind.
+/// Returns whether any count changed.
 pub(crate) fn inherit(counts: &mut RestartCounts, leaders: &[Arc<Pod>], leader: &Pod) -> bool {
     let revision = leader.meta.label(label::REVISION);
     counts.inherit(
@@ -24,7 +24,8 @@ pub(crate) fn inherit(counts: &mut RestartCounts, leaders: &[Arc<Pod>], leader: 
     )
 }
 
-/// Drops the counts that no replacement can inherit. Returns whether any changed.
+/// Drops the restart counts that no replacement group can inherit. Returns whether any were
+/// dropped.
 pub(crate) fn prune(
     counts: &mut RestartCounts,
     leaders: &[Arc<Pod>],
@@ -38,21 +39,21 @@ pub(crate) fn prune(
     counts.keep_highest(revision, &counts_in_use(leaders), keep)
 }
 
-/// Counts the slots that a replacement can still fill.
+/// Counts how many more groups of the revision can still start, and thus inherit a restart count.
 fn open_slots(leader_counts: LeaderCounts, limits: RolloutLimits) -> usize {
     let number = |number: u32| usize::try_from(number).unwrap_or(usize::MAX);
     let (desired, max_groups) = (
         number(limits.desired_replicas),
         number(limits.max_replicas()),
     );
-    // The ReplicaSet creates a gated leader for each exhausted one. Only the other gated leaders
-    // can be surge groups.
+    // The ReplicaSet creates a gated replacement for each leader that exceeded its restart limit.
+    // Subtract those, because only the remaining gated leaders can be surge groups.
     let pending = leader_counts.gated.saturating_sub(leader_counts.exhausted);
     let limit = desired.max(max_groups.min(leader_counts.occupied().saturating_add(pending)));
     limit.saturating_sub(leader_counts.occupied())
 }
 
-/// Returns the keys of the counts that belong to existing groups.
+/// Returns the keys of the restart counts that belong to existing groups.
 fn counts_in_use(leaders: &[Arc<Pod>]) -> BTreeSet<String> {
     leaders
         .iter()

@@ -23,7 +23,7 @@ use crate::status::progress::ObservedRollout;
 pub(crate) struct HashStatusInput {
     /// Desired number of groups.
     pub replicas: u32,
-    /// The LWS controls, or is adopting, the Deployment in the snapshot.
+    /// Whether the LWS controls, or is adopting, the Deployment in the snapshot.
     pub owns_deployment: bool,
 }
 
@@ -47,8 +47,8 @@ pub(crate) fn summarize(
     let counts = progress.counts;
     let available = available(snapshot, counts.ready, now);
     progress.awaits_min_ready = available < counts.ready;
-    // The Deployment's `updatedReplicas` refers to the template that it last observed, which may be
-    // an old one.
+    // The Deployment's `updatedReplicas` may refer to an old template. So cap it at the number of
+    // leaders that do not have an old revision.
     let old = snapshot
         .leaders
         .iter()
@@ -97,7 +97,8 @@ pub(crate) fn observed_rollout(
     let available = ready
         .clone()
         .filter(|leader| !snapshot.availability.is_waiting(leader, now));
-    // After `kubectl rollout restart` of the Deployment, leaders of this revision are outdated too.
+    // After `kubectl rollout restart` of the Deployment, leaders are outdated although they have
+    // the current revision. Only the Deployment's status shows how many.
     let old = count(old.iter());
     let reported_old = unsigned(summary.replicas.saturating_sub(summary.updated));
     let superseded = reported_old.saturating_sub(old);
@@ -118,15 +119,15 @@ struct DeploymentProgress {
     /// Desired number of groups.
     desired: i64,
     counts: DeploymentStatus,
-    /// Leaders of [exhausted](Pod::is_exhausted) groups.
+    /// The number of groups that [exceeded their restart limit](Pod::is_exhausted).
     exhausted: i64,
-    /// Exhausted leaders that the Deployment still counts as ready.
+    /// How many groups exceeded their restart limit but still count as ready in the Deployment.
     exhausted_ready: i64,
-    /// Leaders of another revision or template exist.
+    /// Whether leaders of another revision or template exist.
     is_rolling: bool,
-    /// The Deployment's status describes the current spec.
+    /// Whether the Deployment's status describes the current spec.
     is_current: bool,
-    /// A ready group is not available yet.
+    /// Whether a ready group still waits for `minReadySeconds`.
     awaits_min_ready: bool,
 }
 
@@ -144,8 +145,8 @@ impl DeploymentProgress {
         let is_complete = if is_observed {
             has_all_leaders || leaders.is_empty()
         } else {
-            // Even an annotation raises the generation of a Deployment. So counts of an earlier
-            // generation cannot make a set available, but they keep it so while its leaders agree.
+            // The Deployment's status is outdated, which even an annotation change causes. Trust it
+            // only if the set is already `Available` and still has all its leaders.
             has_all_leaders && find_true(&snapshot.lws.status.conditions, AVAILABLE.kind).is_some()
         };
         Self {
@@ -163,7 +164,7 @@ impl DeploymentProgress {
         self.exhausted > 0
     }
 
-    /// Counts the ready groups that are not exhausted.
+    /// Counts the ready groups, except those that exceeded their restart limit.
     fn ready(&self) -> i64 {
         i64::from(self.counts.ready) - self.exhausted_ready
     }

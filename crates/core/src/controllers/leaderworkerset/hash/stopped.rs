@@ -1,9 +1,10 @@
-//! Pauses the leader Deployment of a [stopped](StopCause) rollout, and steers its scaling.
+//! Pauses the leader Deployment while its rollout is [stopped](StopCause) (paused or past its
+//! deadline), and directs scaling to the revision that serves.
 //!
 //! Kubernetes scales the ReplicaSets of a paused Deployment in proportion to their sizes, whether
-//! they serve or not. It also keeps their sum constant: what one of them gives up goes to the
-//! largest. So the controller shrinks the [idle](ReplicaSetShare::is_unready) ones, before a
-//! scale-down and after a scale-up, and Kubernetes moves those replicas to one that serves.
+//! they serve or not. If one ReplicaSet is shrunk, Kubernetes gives the freed replicas to the
+//! largest. So lws shrinks the ReplicaSets without a ready group, before a scale-down and after a
+//! scale-up.
 //!
 //! For example, with 3 ready old groups and a new one that fails:
 //!
@@ -14,9 +15,9 @@
 //! | 8 instead | Deployment: 8 | 6 | 2 |
 //! | | New ReplicaSet: 1 | 7 | 1 |
 //!
-//! After a scale-up, a new revision that serves is shrunk in the same way: see [`canary`].
+//! After a scale-up, a new ReplicaSet that serves is shrunk in the same way: see [`canary`].
 //!
-//! The leaders that exist only in between keep their scheduling gate.
+//! Leaders that exist only between two of these writes keep their scheduling gate.
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
@@ -35,7 +36,8 @@ use crate::model::numbers::{count, unsigned};
 use crate::model::{Deployment, IntOrPercent, Pod, ReplicaSet, Round, state};
 use crate::plan::metadata_patch::MetadataPatch;
 
-/// The writes that keep a rollout stopped.
+/// How to scale the Deployment and its ReplicaSets while the rollout is paused or past its
+/// deadline.
 pub(super) struct HashStop<'a> {
     pub cause: StopCause,
     scaling: Scaling,
@@ -44,14 +46,15 @@ pub(super) struct HashStop<'a> {
 }
 
 impl<'a> HashStop<'a> {
-    /// Returns `None` unless a rollout is in progress and stopped.
+    /// Decides how to scale a rollout that is paused or past its deadline. Returns `None` for any
+    /// other rollout, and without a rollout.
     pub fn decide(context: &LwsContext<'a>, now: Timestamp) -> Option<Self> {
         let (snapshot, limits) = (context.snapshot, context.limits);
         let deployment = context
             .workload
             .owned()
             .and(snapshot.deployment.as_deref())?;
-        // Without old groups, a stop would protect nothing.
+        // Without old groups, pausing the Deployment would protect nothing, so leave it running.
         // Test: `deployment_is_paused_only_while_it_has_old_groups`.
         if !has_old_replicas(context) {
             return None;
@@ -62,9 +65,9 @@ impl<'a> HashStop<'a> {
             .into_iter()
             .map(|replica_set| (replica_set, ReplicaSetShare::of(replica_set, context)))
             .collect();
-        // No ReplicaSet is shrunk if admission mutated the last write. The Deployment may then not
-        // be paused, and would undo every correction. A scale-down would also wait for the pause
-        // forever. Test: `scale_down_is_left_to_kubernetes_after_a_mutated_write`.
+        // If an admission webhook altered the last write, the Deployment may not be paused. It
+        // would then undo every change to a ReplicaSet, so leave scaling to Kubernetes.
+        // Test: `scale_down_is_left_to_kubernetes_after_a_mutated_write`.
         let scaling = if mutated_write::last(context).is_some() {
             Scaling::to(limits.desired_replicas)
         } else {
@@ -83,7 +86,8 @@ impl<'a> HashStop<'a> {
         self.scaling.replicas
     }
 
-    /// Returns whether a leader keeps its gate, because its ReplicaSet may be about to shrink.
+    /// Returns whether `leader` keeps its scheduling gate, because its ReplicaSet may be about to
+    /// shrink.
     pub fn defers(&self, leader: &Pod) -> bool {
         self.scaling.unready_limit.is_some()
             && self.replica_sets.iter().any(|(replica_set, share)| {
@@ -92,7 +96,8 @@ impl<'a> HashStop<'a> {
             })
     }
 
-    /// Records the stop in the annotations of the desired Deployment.
+    /// Annotates the desired Deployment with the reason why the rollout is stopped, and with the
+    /// size limit for unready ReplicaSets.
     pub fn record(&self, deployment: &mut Value) {
         self.cause.record(deployment);
         if let Some(groups) = self.scaling.unready_limit {
@@ -101,7 +106,7 @@ impl<'a> HashStop<'a> {
         }
     }
 
-    /// Returns the new size of an idle ReplicaSet, if one has too many replicas.
+    /// Returns the write that shrinks a ReplicaSet, if scaling has left one with too many replicas.
     pub fn shrink(&self) -> Option<Workaround<'a>> {
         let Shrink { position, replicas } = self.scaling.shrink?;
         let (replica_set, _) = self.replica_sets.get(position)?;
@@ -109,8 +114,8 @@ impl<'a> HashStop<'a> {
     }
 }
 
-/// Returns whether a ReplicaSet of an outdated template has replicas. After
-/// `kubectl rollout restart` of the Deployment, it has the current revision.
+/// Returns whether a ReplicaSet with an outdated template has replicas. The revision label alone
+/// cannot tell, because `kubectl rollout restart` of the Deployment keeps the revision.
 pub(super) fn has_old_replicas(context: &LwsContext<'_>) -> bool {
     match active(context.snapshot).as_slice() {
         [] => false,
@@ -142,19 +147,19 @@ fn new_groups(context: &LwsContext<'_>, now: Timestamp) -> NewGroups {
         leader.meta.label(label::REVISION) == key && !snapshot.availability.is_waiting(leader, now)
     });
     NewGroups {
-        // A paused Deployment can give its surge to a ReplicaSet that has no slot for it.
+        // A paused Deployment can scale one ReplicaSet above `spec.replicas`. The extra leaders
+        // stay gated, so do not count them.
         requested: requested.min(context.limits.desired_replicas),
         available: count(available),
     }
 }
 
-/// The groups of one ReplicaSet.
+/// The size and readiness of one ReplicaSet, in groups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct ReplicaSetShare {
-    /// Its `spec.replicas`.
     replicas: u32,
     ready: u32,
-    /// It has the revision that is rolled out.
+    /// Whether the ReplicaSet has the revision that is being rolled out.
     is_new: bool,
 }
 
@@ -169,7 +174,6 @@ impl ReplicaSetShare {
         }
     }
 
-    /// Returns whether the ReplicaSet is *idle*: none of its groups serves.
     fn is_unready(self) -> bool {
         self.ready == 0
     }
@@ -179,16 +183,18 @@ impl ReplicaSetShare {
 #[derive(Clone, Copy, Debug)]
 struct StoredScale {
     replicas: u32,
-    /// See [`state::unready_limit`].
+    /// The total size to which the ReplicaSets without a ready group shrink after a scale-up.
     unready_limit: Option<u32>,
-    /// The Deployment is paused, and Kubernetes has distributed its replicas.
-    is_settled: bool,
+    /// Whether the Deployment is paused and Kubernetes has finished distributing its replicas over
+    /// the ReplicaSets.
+    is_distributed: bool,
 }
 
 impl StoredScale {
     fn of(deployment: &Deployment, shares: &[ReplicaSetShare]) -> Self {
         let replicas = unsigned(deployment.replicas);
-        // Kubernetes distributes the surge too, unless only one ReplicaSet has replicas.
+        // If several ReplicaSets have replicas, Kubernetes distributes `replicas + maxSurge` over
+        // them.
         let surge = match shares {
             [_, _, ..] => max_surge(deployment).unwrap_or_default(),
             [] | [_] => 0,
@@ -197,7 +203,7 @@ impl StoredScale {
         Self {
             replicas,
             unready_limit: state::unready_limit(&deployment.meta),
-            is_settled: deployment.is_paused
+            is_distributed: deployment.is_paused
                 && deployment.status.observed_generation >= deployment.meta.generation
                 && distributed == replicas.saturating_add(surge),
         }
@@ -210,17 +216,19 @@ fn max_surge(deployment: &Deployment) -> Option<u32> {
     IntOrPercent::resolve(&limit, unsigned(deployment.replicas), Round::Up)
 }
 
-/// The next step towards the desired replicas.
+/// The next change to the Deployment or a ReplicaSet on the way to the desired replicas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Scaling {
     /// `spec.replicas` of the Deployment.
     replicas: u32,
-    /// The next [`state::unready_limit`].
+    /// The next value of [`state::unready_limit`]: the total size to which the ReplicaSets without
+    /// a ready group shrink after a scale-up.
     unready_limit: Option<u32>,
     shrink: Option<Shrink>,
 }
 
-/// The new size of the ReplicaSet at `position` among those that have replicas.
+/// A scale-down of one ReplicaSet. `position` is its index among the ReplicaSets that have
+/// replicas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Shrink {
     position: usize,
@@ -228,7 +236,8 @@ struct Shrink {
 }
 
 impl Scaling {
-    /// Leaves the distribution of `replicas` to Kubernetes.
+    /// Scales the Deployment to `replicas`, and leaves their distribution over the ReplicaSets to
+    /// Kubernetes.
     fn to(replicas: u32) -> Self {
         Self {
             replicas,
@@ -239,13 +248,14 @@ impl Scaling {
 
     fn decide(limits: RolloutLimits, stored: StoredScale, shares: &[ReplicaSetShare]) -> Self {
         let desired = limits.desired_replicas;
-        // If no group stays, or none serves, there is no serving group to prefer to an idle one.
+        // When scaling to 0, or if no group is ready, there is no serving group to protect. Leave
+        // scaling to Kubernetes.
         // Test: `nothing_shrinks_without_scaling_or_without_a_serving_group`.
         if desired == 0 || shares.iter().all(|share| share.is_unready()) {
             return Self::to(desired);
         }
-        // Kubernetes spreads a scale-up over all ReplicaSets. Record the size to which the idle
-        // ones return afterwards.
+        // Kubernetes spreads a scale-up over all ReplicaSets. Record the current size of the
+        // ReplicaSets without a ready group, to shrink them back afterwards.
         // Test: `scale_up_gives_the_added_groups_to_a_replica_set_that_serves`.
         if desired > stored.replicas {
             let unready_limit = match unready_replicas(shares) {
@@ -258,8 +268,9 @@ impl Scaling {
             };
         }
         let mut limit = stored.unready_limit;
-        // In a scale-down, idle groups keep only the places that no serving group needs.
-        // Test: `scale_down_keeps_idle_groups_that_displace_no_serving_one`.
+        // In a scale-down, ready groups have priority. The ReplicaSets without a ready group get
+        // only the replicas that are left over.
+        // Test: `scale_down_keeps_unready_groups_that_displace_no_serving_one`.
         if desired < stored.replicas {
             let serving = sum(shares.iter().map(|share| share.ready)).min(desired);
             let capacity = limits.max_replicas().saturating_sub(serving);
@@ -272,10 +283,10 @@ impl Scaling {
             unready_limit: stored.unready_limit,
             ..Self::to(stored.replicas)
         };
-        // Wait until Kubernetes has distributed the previous change, or it could distribute the
-        // next one by the old sizes.
-        // Test: `idle_replica_set_shrinks_only_once_kubernetes_has_distributed_the_replicas`.
-        if !stored.is_settled {
+        // Wait until Kubernetes has distributed the previous change over the ReplicaSets. Otherwise
+        // it could distribute the next change by their outdated sizes.
+        // Test: `unready_replica_set_shrinks_only_once_kubernetes_has_distributed_the_replicas`.
+        if !stored.is_distributed {
             return waiting;
         }
         match Shrink::decide(shares, limit)
@@ -288,9 +299,9 @@ impl Scaling {
 }
 
 impl Shrink {
-    /// Shrinks the [`canary`] to the size that it had before a scale-up, but keeps its ready
-    /// groups. Returns `None` if it would then be the largest ReplicaSet, and get the replicas
-    /// back.
+    /// Shrinks a new ReplicaSet that serves back to `limit`, its size before a scale-up, but keeps
+    /// its ready groups. Returns `None` if it would still be the largest ReplicaSet, because
+    /// Kubernetes would give the replicas back to it.
     // Test: `scale_up_does_not_grow_a_new_revision_that_serves`.
     fn of_canary(shares: &[ReplicaSetShare], limit: u32) -> Option<Self> {
         let (position, new) = canary(shares)?;
@@ -302,8 +313,9 @@ impl Shrink {
         Some(Self { position, replicas })
     }
 
-    /// Returns `None` if the idle ReplicaSets have at most `limit` replicas. Otherwise the oldest
-    /// shrinks first, so that the revision that is rolled out keeps a group if it can.
+    /// Shrinks one ReplicaSet without a ready group, if those ReplicaSets have more than `limit`
+    /// replicas in total. The oldest shrinks first, so that the new revision keeps a group if
+    /// possible.
     fn decide(shares: &[ReplicaSetShare], limit: u32) -> Option<Self> {
         let excess = unready_replicas(shares).saturating_sub(limit);
         if excess == 0 {
@@ -317,9 +329,9 @@ impl Shrink {
             .find(|(_, share)| share.is_unready())?;
         Some(Self {
             position,
-            // The ReplicaSet must end up smaller than one that serves, because Kubernetes gives the
-            // freed replicas to the largest.
-            // Test: `oldest_idle_replica_set_shrinks_to_below_the_largest_that_serves`.
+            // Kubernetes gives the freed replicas to the largest ReplicaSet. So make this one
+            // smaller than the largest ReplicaSet that has a ready group.
+            // Test: `oldest_unready_replica_set_shrinks_to_below_the_largest_that_serves`.
             replicas: unready
                 .replicas
                 .saturating_sub(excess)
@@ -328,7 +340,8 @@ impl Shrink {
     }
 }
 
-/// Returns the new ReplicaSet with its position, if it serves beside old ones that all serve.
+/// Returns the new ReplicaSet and its position, if an old ReplicaSet exists and every ReplicaSet
+/// has a ready group.
 fn canary(shares: &[ReplicaSetShare]) -> Option<(usize, &ReplicaSetShare)> {
     if unready_replicas(shares) > 0 || shares.iter().all(|share| share.is_new) {
         return None;
@@ -370,7 +383,7 @@ mod tests {
         StoredScale {
             replicas,
             unready_limit: None,
-            is_settled: true,
+            is_distributed: true,
         }
     }
 
@@ -382,7 +395,7 @@ mod tests {
     }
 
     #[test]
-    fn scale_down_removes_idle_groups_first() {
+    fn scale_down_removes_unready_groups_first() {
         let decide =
             |stored, shares: &[ReplicaSetShare]| Scaling::decide(limits_for(2), stored, shares);
         assert_eq!(
@@ -390,7 +403,7 @@ mod tests {
             shrinking(4, 1, 0)
         );
         let unsettled = StoredScale {
-            is_settled: false,
+            is_distributed: false,
             ..settled(4)
         };
         assert_eq!(decide(unsettled, &[serving(3), unready(1)]), Scaling::to(4));
@@ -399,7 +412,7 @@ mod tests {
     }
 
     #[test]
-    fn scale_down_keeps_idle_groups_that_displace_no_serving_one() {
+    fn scale_down_keeps_unready_groups_that_displace_no_serving_one() {
         let shares = [serving(4), unready(1)];
         let surging = RolloutLimits {
             max_surge: 1,
@@ -465,7 +478,7 @@ mod tests {
     }
 
     #[test]
-    fn oldest_idle_replica_set_shrinks_to_below_the_largest_that_serves() {
+    fn oldest_unready_replica_set_shrinks_to_below_the_largest_that_serves() {
         let shrink = Shrink::decide(&[serving(2), unready(4), unready(1)], 4);
         assert_eq!(
             shrink,

@@ -26,13 +26,13 @@ use crate::model::{Pod, PodGroupRef};
 use crate::plan::events::{Action, Event};
 use crate::resources::leader_deployment::{self, DeploymentParameters, leader_deployment};
 
-/// The number of groups that the Deployment must keep, with the observations that it follows from.
+/// The decisions that pace and scale the leader Deployment in one reconcile.
 pub(crate) struct HashRollout<'a> {
-    /// See [`baseline()`]. `None` without a rollout.
+    /// The number of groups before the rollout, or `None` without a rollout.
     baseline: Option<u32>,
     /// The number of groups that the Deployment must keep available.
     floor: u32,
-    /// See [`min_ready::not_yet_available`].
+    /// The ready new leaders whose group still waits for `minReadySeconds`.
     not_yet_available: Vec<&'a Pod>,
     stop: Option<HashStop<'a>>,
     eviction_surge: HashEvictionSurge<'a>,
@@ -66,25 +66,26 @@ impl<'a> HashRollout<'a> {
         }
     }
 
-    /// Returns the next `status.unreplacedGroups`.
+    /// Returns the next `status.unreplacedGroups`: the terminating groups that get no replacement.
     pub fn unreplaced_groups(&self, context: &LwsContext<'_>, now: Timestamp) -> Vec<String> {
         let mut input = self.replacement_input(context, now);
-        // After a scale-up or a new template, the terminating groups may get a replacement after
-        // all, so the stored list is discarded.
+        // After a scale-up or a template change, a terminating group may get a replacement after
+        // all. So discard the stored list of groups without a replacement.
         // Test: `unreplaced_groups_are_forgotten_after_a_scale_up_or_a_new_template`.
         let deployment = context.snapshot.deployment.as_ref();
         let grows = deployment.is_some_and(|stored| context.lws.spec.replicas() > stored.replicas);
         if grows || context.revision.template_changed {
             input.unreplaced = &[];
         }
-        // During a rollout, a terminating group can be replaced by a surge group, which has to wait
-        // for it. Test: `surge_place_counts_as_vacant_only_during_a_rollout`.
-        let start_decisions = if self.baseline.is_some() || has_old_replicas(context) {
+        // During a rollout, include `maxSurge` in the slots for groups, because a surge group can
+        // be the replacement of a terminating group.
+        // Test: `surge_slot_counts_as_vacant_only_during_a_rollout`.
+        let slots = if self.baseline.is_some() || has_old_replicas(context) {
             input.max_groups
         } else {
             input.replicas
         };
-        unreplaced_groups(&input, start_decisions)
+        unreplaced_groups(&input, slots)
     }
 
     pub fn status_input(context: &LwsContext<'_>) -> HashStatusInput {
@@ -94,20 +95,20 @@ impl<'a> HashRollout<'a> {
         }
     }
 
-    /// Returns whether the place of each gated leader is free, in the order in which they start.
+    /// Decides for each leader with a scheduling gate whether it may start, in order of priority.
     pub fn start_decisions<'s>(&self, context: &LwsContext<'s>, now: Timestamp) -> Starts<'s> {
         let is_shrinking = |leader: &Pod| self.stop.as_ref().is_some_and(|it| it.defers(leader));
         start_decisions(&self.replacement_input(context, now), is_shrinking)
     }
 
-    /// Returns all settings of the Deployment that decide its next step.
+    /// Returns the Deployment settings that control scaling and the pace of the rollout.
     fn parameters(&self, context: &LwsContext<'_>, now: Timestamp) -> DeploymentParameters {
         let (limits, stop) = (context.limits, self.stop.as_ref());
         let has_grown = self
             .baseline
             .is_some_and(|groups| groups < limits.desired_replicas);
         let max_unavailable = if has_grown || self.floor < limits.floor(self.baseline) {
-            // Every group above the floor may be unavailable.
+            // Raise `maxUnavailable` so that only `floor` groups must stay available.
             // Test: `scale_up_with_a_new_template_lets_added_groups_be_unavailable`.
             Some(limits.desired_replicas.saturating_sub(self.floor))
         } else {
@@ -128,7 +129,7 @@ impl<'a> HashRollout<'a> {
         }
     }
 
-    /// Returns the Deployment with the next [parameters](Self::parameters).
+    /// Builds the desired leader Deployment, and decides whether it must be written.
     pub fn workload(
         &self,
         context: &LwsContext<'a>,
@@ -145,7 +146,7 @@ impl<'a> HashRollout<'a> {
             stop.record(&mut desired);
         }
         if let Some(retry) = retry {
-            retry.mark_leader_workload(&mut desired);
+            retry.annotate_leader_workload(&mut desired);
         }
         let deployment = context.snapshot.deployment.as_ref();
         if let Some(stored) = deployment {
@@ -155,7 +156,8 @@ impl<'a> HashRollout<'a> {
             deployment.is_some_and(|stored| context.lws.spec.replicas() < stored.replicas);
         let was_paused = deployment.is_some_and(|stored| stored.is_paused);
         WorkloadVerdict {
-            // During a rollout, the limits decide how many old groups the Deployment removes.
+            // During a rollout, any write can delete groups, because `maxUnavailable` and
+            // `maxSurge` decide how many old groups the Deployment removes.
             // Test: `stale_spec_removes_no_group`.
             removes_groups: scales_down || was_paused || self.baseline.is_some(),
             on_update: Vec::from_iter(self.update_event(context)),
@@ -190,7 +192,8 @@ impl<'a> HashRollout<'a> {
         let groups = |number: u32| usize::try_from(number).unwrap_or(usize::MAX);
         let stored = context.snapshot.deployment.as_ref();
         let min_ready = if stored.is_some_and(|stored| stored.is_paused) {
-            // A paused Deployment keeps every old group.
+            // A paused Deployment removes no old group, so treat its minimum of ready groups as
+            // unlimited.
             // Test: `failed_old_group_is_replaced_while_the_deployment_is_paused`.
             usize::MAX
         } else {

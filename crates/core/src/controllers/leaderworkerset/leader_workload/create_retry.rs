@@ -1,7 +1,8 @@
 //! Makes the controllers of Kubernetes retry the creation of rejected pods and ResourceClaims.
 //!
-//! After a rejection, they back off for up to 1000 seconds, and they do not notice that a
-//! ResourceQuota has room again. Any change of their StatefulSet, ReplicaSet or pod ends that wait.
+//! After a rejection, those controllers back off for up to 1000 seconds, even if quota becomes
+//! free. Any change to their StatefulSet, ReplicaSet or pod ends the backoff, so lws updates an
+//! annotation on it.
 //!
 //! Kubernetes can charge a pod to a quota twice, until it recounts the usage within 5 minutes. If
 //! the quota fits exactly, the last group waits for that recount.
@@ -19,34 +20,35 @@ use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::{Intent, OnError, Plan, Precondition, Reason, Step};
 use crate::status::conditions::{FAILED_CREATE, REPLICA_FAILURE, find_true};
 
-/// Seconds between retries while any pod that exits can free the quota that is missing, as in a
-/// rollout.
-// Test: `spare_leaves_the_quota_to_a_crashed_group`.
+/// Seconds between retries during a rollout or while a quota is exceeded, when any exiting pod can
+/// free the missing quota.
+// Test: `surge_group_leaves_the_quota_to_a_crashed_group`.
 const SHORT_INTERVAL: u32 = 10;
-/// Seconds between retries while only the user can help.
+/// Seconds between retries of a rejection that only the user can resolve.
 const INTERVAL: u32 = 60;
-/// The number of StatefulSets and pods above which the interval grows, to bound the rate of
-/// requests.
+/// The retry interval is multiplied for every this many waiting StatefulSets and pods, to bound the
+/// request rate.
 const OBJECTS_PER_INTERVAL: usize = 10;
 
 /// The workloads of a LeaderWorkerSet that wait for a rejected pod.
 pub(crate) struct CreateRetry<'a> {
-    /// The start of the current interval. It is the same in each reconcile of that interval, so no
-    /// workload is written twice.
+    /// The annotation that triggers a retry. Its value is the start of the current interval, so
+    /// each object is patched only once per interval.
     stamp: Annotation,
     until_next: Duration,
     lacks_leaders: bool,
     /// The worker StatefulSets that lack a pod, and the pods that lack a claim.
     waiting: Vec<(Kind, &'a Meta)>,
-    /// The leader StatefulSet with the leaders above its replicas, if there are any. The
-    /// StatefulSet controller does not delete them while it fails to create a leader, although that
+    /// The leader StatefulSet and its scaled-down leaders, which lws must delete itself. The
+    /// StatefulSet controller does not scale down while it fails to create a leader, although that
     /// leader may need their quota.
     // Test: `scaled_down_group_is_deleted_only_while_its_stateful_set_cannot_create_a_leader`.
     pub surplus: Option<(&'a StatefulSet, Vec<&'a Pod>)>,
 }
 
 impl<'a> CreateRetry<'a> {
-    /// Returns `None` unless a pod is missing and pods are known to be rejected.
+    /// Decides which objects must retry a rejected creation. Returns `None` unless a pod or claim
+    /// is missing and the `ReplicaFailure` condition reports a rejection.
     pub fn decide(snapshot: &'a LwsSnapshot, now: Timestamp) -> Option<Self> {
         let (lws, shortfall) = (&*snapshot.lws, &snapshot.shortfall);
         let failure = find_true(&lws.status.conditions, REPLICA_FAILURE);
@@ -80,16 +82,18 @@ impl<'a> CreateRetry<'a> {
         })
     }
 
-    /// Annotates the desired leader workload. A Deployment copies that to its new ReplicaSet.
-    pub fn mark_leader_workload(&self, desired: &mut Value) {
+    /// If a leader is missing, adds the retry annotation to the desired StatefulSet or Deployment.
+    /// A Deployment copies the annotation to its new ReplicaSet.
+    pub fn annotate_leader_workload(&self, desired: &mut Value) {
         if self.lacks_leaders {
             json_patch::merge(desired, &self.patch());
         }
     }
 
-    /// Annotates the worker StatefulSets and pods, and schedules the next retry.
+    /// Adds the retry annotation to the waiting worker StatefulSets and pods, and schedules the
+    /// next retry.
     // Test: `pod_that_lacks_its_claim_is_annotated_once_per_interval`.
-    pub fn mark_dependents(&self, plan: &mut Plan) {
+    pub fn annotate_dependents(&self, plan: &mut Plan) {
         plan.requeue(self.until_next);
         let waiting = self.waiting.iter();
         let due = waiting.filter(|(_, meta)| !state::is_stored(meta, &self.stamp));

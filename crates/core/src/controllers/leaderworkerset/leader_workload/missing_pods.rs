@@ -1,7 +1,7 @@
-//! Finds the missing pods of a LeaderWorkerSet for which a ResourceQuota has no room.
+//! Finds the missing pods of a LeaderWorkerSet that would exceed a ResourceQuota.
 //!
-//! Kubernetes reports a rejected pod in an event, which it may drop. A rollout under a full quota
-//! cannot continue until the rejection is known, so the status of the quota is a second source.
+//! Kubernetes reports a rejected pod in an event, but may drop that event. A rollout under a full
+//! quota cannot continue until lws knows of the rejection, so lws also reads the quota's status.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,12 +16,14 @@ use crate::resources::requests::Requests;
 /// The workloads that lack a pod. Each pod is assumed to have the template of the current spec.
 #[derive(Debug)]
 pub struct MissingPods {
-    /// For leaders and for workers: the usage of one pod, and the workloads that lack one.
+    /// One entry for leaders and one for workers: the quota usage of one pod, and the UIDs of the
+    /// workloads that lack such a pod.
     by_template: [(GroupUsage, Vec<Uid>); 2],
 }
 
 impl MissingPods {
-    /// Selects the workloads among the `incomplete` owners, which lack pods.
+    /// Selects the StatefulSets and ReplicaSets that lack a pod. `incomplete` maps each owner to
+    /// the kind of object that it lacks.
     pub fn new(snapshot: &LwsSnapshot, incomplete: &BTreeMap<Uid, Kind>) -> Self {
         let worker_sets: BTreeSet<&Uid> = snapshot
             .stateful_sets

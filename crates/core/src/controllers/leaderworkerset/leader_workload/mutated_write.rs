@@ -10,7 +10,8 @@ use super::MutatedField;
 use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::status::conditions::{AVAILABLE, find_true};
 
-/// Delay before a mutated write is repeated. No watch reports that the webhook was fixed.
+/// Delay before repeating a write that a mutating webhook altered. Polling is needed, because no
+/// watch reports that the webhook was fixed.
 const RETRY_DELAY: Duration = Duration::from_secs(30);
 
 const REPLICAS: &str = "/spec/replicas";
@@ -42,7 +43,7 @@ impl RolloutFields {
         Self(values.collect())
     }
 
-    /// Returns the first field that has another value in `response`, the object as it was stored.
+    /// Returns the first written field that has a different value in `response`, the stored object.
     pub(crate) fn first_mutated_in(
         &self,
         response: &Value,
@@ -71,10 +72,12 @@ pub(crate) fn last<'a>(context: &LwsContext<'a>) -> Option<&'a MutatedField> {
     context.snapshot.applied.as_ref()?.mutated_field.as_ref()
 }
 
-/// Returns the time until the last write is repeated, or `None` if it needs no retry.
+/// Returns the time until a write that admission altered is repeated, or `None` if no retry is
+/// needed.
 pub(crate) fn retry_delay(context: &LwsContext<'_>, now: Timestamp) -> Option<Duration> {
     let mutated = last(context)?;
-    // A policy may force a strategy for good, and steady state must cost no requests.
+    // An admission policy may override the update strategy permanently. So do not retry while the
+    // set is `Available`, unless `replicas` was overridden.
     let is_available = find_true(&context.lws.status.conditions, AVAILABLE).is_some();
     if is_available && mutated.field != REPLICAS {
         return None;
@@ -83,7 +86,7 @@ pub(crate) fn retry_delay(context: &LwsContext<'_>, now: Timestamp) -> Option<Du
     Some(RETRY_DELAY.saturating_sub(elapsed))
 }
 
-/// Returns whether the last write is to be repeated now.
+/// Returns whether a write that admission altered must be repeated now.
 pub(crate) fn is_retry_due(context: &LwsContext<'_>, now: Timestamp) -> bool {
     retry_delay(context, now) == Some(Duration::ZERO)
 }
@@ -91,6 +94,6 @@ pub(crate) fn is_retry_due(context: &LwsContext<'_>, now: Timestamp) -> bool {
 /// Returns the delay after which the LeaderWorkerSet has to be reconciled for a retry.
 pub(crate) fn requeue_delay(context: &LwsContext<'_>, now: Timestamp) -> Option<Duration> {
     let delay = retry_delay(context, now)?;
-    // A retry that is due is part of this reconcile, and may be mutated too.
+    // If the retry happens in this reconcile, admission may alter it too, so schedule another.
     Some(if delay.is_zero() { RETRY_DELAY } else { delay })
 }

@@ -1,4 +1,4 @@
-//! Decides whether the leader workload of a LeaderWorkerSet (LWS) is written, for both identities.
+//! Decides whether the leader StatefulSet or Deployment of a LeaderWorkerSet (LWS) must be written.
 
 use jiff::Timestamp;
 use serde_json::Value;
@@ -14,17 +14,19 @@ use crate::controllers::leaderworkerset::template::stored_template::{
 use crate::model::{Pod, ReplicaSet, StatefulSet};
 use crate::plan::events::Event;
 
-/// The desired leader workload, and the change that it requires.
+/// The desired leader StatefulSet or Deployment, and the writes needed to reach it.
 pub(crate) struct WorkloadVerdict<'a> {
     pub change: WorkloadChange<'a>,
     pub desired: Value,
-    /// `None` if the write is unnecessary or blocked.
+    /// The planned write, or `None` if a write is unnecessary or blocked.
     pub write: Option<WorkloadWrite>,
     /// The events to emit after a successful apply.
     pub on_update: Vec<Event>,
-    /// An apply lets Kubernetes delete groups, even if the template is unchanged.
+    /// Whether applying `desired` can make Kubernetes delete groups, even with an unchanged
+    /// template.
     pub removes_groups: bool,
-    /// The Hash leaders that get a low deletion cost before the write scales them down.
+    /// The leaders that get a low `pod-deletion-cost` before a scale-down, so that their ReplicaSet
+    /// deletes them first.
     pub unneeded_surge_groups: Vec<&'a Pod>,
     pub workarounds: Vec<Workaround<'a>>,
 }
@@ -32,14 +34,14 @@ pub(crate) struct WorkloadVerdict<'a> {
 /// A write that the StatefulSet or Deployment controller would not make by itself, although the
 /// rollout or scaling needs it.
 pub(crate) enum Workaround<'a> {
-    /// The StatefulSet gets the strategy `OnDelete`, under which a leader below the partition is
+    /// Switch the StatefulSet to `OnDelete`, under which even a leader below the partition is
     /// recreated from the new template.
     SwitchToOnDelete(&'a StatefulSet),
-    /// These old leaders are due for their update.
+    /// Delete these old leaders, so that the StatefulSet recreates them from the new template.
     ReplaceLeaders(&'a StatefulSet, Vec<&'a Pod>),
-    /// These leaders are above the replicas.
+    /// Delete these leaders, whose index is beyond the StatefulSet's `replicas`.
     RemoveLeaders(&'a StatefulSet, Vec<&'a Pod>),
-    /// The ReplicaSet is scaled down to this size, which keeps its ready groups.
+    /// Scale the ReplicaSet down to this size, which keeps its ready groups.
     ShrinkReplicaSet(&'a ReplicaSet, u32),
 }
 
@@ -52,14 +54,15 @@ pub(crate) enum WorkloadChange<'a> {
 }
 
 impl WorkloadVerdict<'_> {
-    /// Returns whether the verdict would do harm if the cached LWS were stale.
+    /// Returns whether these writes would do harm if the cached LWS were stale. If so, the
+    /// reconcile first checks its resource version.
     // Tests: `scale_up_is_not_reverted`, `paused_rollout_is_not_advanced`,
     // `unready_old_group_is_not_replaced`.
     pub fn needs_current_spec(&self, context: &LwsContext<'_>) -> bool {
         let for_write = match &self.change {
             WorkloadChange::Unchanged | WorkloadChange::Blocked(_) => false,
-            // The garbage collector may just have deleted the workload. A new one would be
-            // collected too, but the claims that it creates meanwhile would never get an owner.
+            // The LWS may just have been deleted. A new StatefulSet would be garbage collected, but
+            // the PersistentVolumeClaims that it creates meanwhile would be left without an owner.
             WorkloadChange::Create => RetentionPolicy::new(&context.lws.spec).when_deleted,
             // The LWS may just have been deleted with `--cascade=orphan`. After an adoption, the
             // garbage collector would delete the leaders that the user meant to keep.
@@ -75,7 +78,8 @@ impl WorkloadVerdict<'_> {
     }
 }
 
-/// Decides how the leader workload becomes `desired`. The caller adds what depends on its kind.
+/// Decides whether to create, apply or leave the leader StatefulSet or Deployment, so that it
+/// matches `desired`. The caller adds the fields that are specific to either kind.
 pub(crate) fn assess_workload<'a>(
     context: &LwsContext<'a>,
     mut desired: Value,
@@ -173,8 +177,8 @@ impl WorkloadWrite {
         };
         let templates = TemplateHashes {
             desired: self.desired_template,
-            // If the write was meant to keep the template, the hash from before the write is
-            // recorded. A template that a webhook has changed is then checked again.
+            // If the write was meant to keep the template, record the hash from before the write.
+            // The next reconcile then notices if a webhook changed the template.
             stored: self.kept_template.unwrap_or(applied.template_hash),
         };
         (applied, templates)

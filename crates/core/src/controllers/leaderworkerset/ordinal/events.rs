@@ -5,7 +5,8 @@ use super::rollout::{RolloutStep, StsState};
 use crate::model::Lws;
 use crate::plan::events::{Action, Event, Reference};
 
-/// Reports the groups that a lower partition lets Kubernetes update, or `None` if it is not lower.
+/// Builds the event that lists the groups that a lowered partition updates. Returns `None` if the
+/// partition is not lowered.
 pub(super) fn updating(
     lws: &Lws,
     current: StsState,

@@ -22,27 +22,26 @@ use crate::status::conditions::{FAILED_CREATE, REPLICA_FAILURE, find_true};
 pub(crate) struct OrdinalGroup {
     /// The leader's `group-index` label.
     pub index: u32,
-    /// The leader is named `<lws>-<index>`, and its worker StatefulSet has the same index.
+    /// Whether the leader is named `<lws>-<index>`, and its worker StatefulSet has the same index.
     pub matches_index: bool,
-    /// The opposite of [`lacks_worker_sts`](crate::model::GroupView::lacks_worker_sts).
+    /// Whether the group has its worker StatefulSet, or needs none.
     pub is_complete: bool,
-    /// See [`has_updated_leader`](crate::model::GroupView::has_updated_leader).
+    /// Whether the leader was created from the current template.
     pub has_updated_leader: bool,
-    /// See [`is_recreating`](crate::model::GroupView::is_recreating).
+    /// Whether the leader is being deleted and will be recreated.
     pub is_recreating: bool,
-    /// See [`is_ready`](crate::model::GroupView::is_ready).
+    /// Whether the leader and all workers are ready.
     pub is_ready: bool,
-    /// The group is ready, and [`available_at`](crate::model::GroupView::available_at) has passed.
+    /// Whether the group has been ready for `minReadySeconds`.
     pub is_available: bool,
-    /// See [`health`](crate::model::GroupView::health).
     pub health: Health,
-    /// See [`is_updated`](crate::model::GroupView::is_updated).
+    /// Whether both the leader and the worker StatefulSet have the current template.
     pub is_updated: bool,
-    /// See [`Pod::is_exhausted`].
+    /// Whether the group exceeded its restart limit, and is no longer recreated.
     pub is_exhausted: bool,
-    /// Its revision [is given up](crate::model::was_rolled_back).
+    /// Whether the user has [rolled back](crate::model::was_rolled_back) from the group's revision.
     pub was_rolled_back: bool,
-    /// See [`GroupState::must_release_capacity`].
+    /// Whether the group is old and cannot serve, and a new group needs its capacity.
     pub must_release_capacity: bool,
 }
 
@@ -84,21 +83,23 @@ pub(crate) fn groups(
     snapshot.leaders.iter().filter_map(group).collect()
 }
 
-/// Returns the states of the groups below `replicas`.
+/// Returns the rollout state of each group with an index below `replicas`.
 ///
-/// A group that is being recreated counts as missing: the partition decides its next revision.
+/// A group that is being recreated counts as missing, because the partition decides its next
+/// revision.
 // Test: `group_serves_only_with_a_live_leader_and_matching_workers`.
 pub(crate) fn states(groups: &[OrdinalGroup], replicas: u32) -> GroupStates {
     groups
         .iter()
         .filter(|group| group.index < replicas && group.matches_index && !group.is_recreating)
         .map(|group| {
-            // If a new leader has old workers, the group counts as unready, because they are about
-            // to be replaced. Test: `group_serves_only_with_a_live_leader_and_matching_workers`.
+            // If a new leader has old workers, count the group as unready, because those workers
+            // are about to be replaced.
+            // Test: `group_serves_only_with_a_live_leader_and_matching_workers`.
             let is_mixed = group.has_updated_leader && !group.is_updated;
-            // `minReadySeconds` does not apply to an old group: it serves as soon as it is ready,
-            // so deleting it would cost capacity. Test:
-            // `partition_is_lowered_only_once_the_new_group_is_available`.
+            // Apply `minReadySeconds` only to updated groups. An old group serves as soon as it is
+            // ready, so the rollout must protect it from then on.
+            // Test: `partition_is_lowered_only_once_the_new_group_is_available`.
             let awaits_min_ready = group.has_updated_leader && !group.is_available;
             let state = GroupState {
                 is_ready: group.health.is_serving() && !awaits_min_ready && !is_mixed,
@@ -106,9 +107,10 @@ pub(crate) fn states(groups: &[OrdinalGroup], replicas: u32) -> GroupStates {
                 may_be_serving: matches!(group.health, Health::LeaderOnlyReady | Health::Failed)
                     && !group.has_updated_leader
                     && !group.was_rolled_back,
-                // An idle group can be ready here, such as one whose worker StatefulSet was scaled
-                // down. The floor relies on it then. Test:
-                // `group_that_counts_as_ready_does_not_give_way`.
+                // Never reclaim the capacity of a group that counts as ready here, because the
+                // rollout relies on it for `maxUnavailable`. An example is a group whose worker
+                // StatefulSet was scaled down.
+                // Test: `group_that_counts_as_ready_is_not_reclaimed`.
                 must_release_capacity: group.must_release_capacity && !group.is_ready,
             };
             (group.index, state)
@@ -136,32 +138,34 @@ pub(crate) fn sts_state(
         on_delete: sts.on_delete,
         is_unobserved: !sts.is_observed(),
         is_edited: is_edited(snapshot, revision_key),
-        // A surge can wait for room for days. One failed probe in that time must not get an old
-        // group replaced in place.
+        // Surge groups can lack capacity for days. Ignore that while the old groups have only just
+        // become unready, so that one failed probe does not get an old group replaced.
         // Test: `old_group_keeps_its_nodes_during_its_first_unready_minute`.
         surge_lacks_capacity: may_replace
             && surge_lacks_capacity(snapshot, limits, revision_key)
             && !snapshot
                 .non_serving_groups
                 .may_all_recover(revision_key, now),
-        are_non_serving_groups_broken: may_replace
+        old_groups_cannot_serve: may_replace
             && snapshot
                 .non_serving_groups
-                .are_all_broken(revision_key, limits.desired_replicas),
+                .are_all_down_for_good(revision_key, limits.desired_replicas),
         rejects_old_leaders: rejects_old_leaders(snapshot, sts, revision_key),
         is_rollback: snapshot.rollback(revision_key).is_rollback,
     }
 }
 
-/// Returns whether the surge was refused nodes or quota, so that the rollout may give it up.
+/// Returns whether all surge groups have the new revision and lack nodes or quota. The rollout may
+/// then remove them.
 ///
-/// An old surge group does not show that, because the new template may fit. Neither does a missing
-/// one, unless a ResourceQuota rejects pods: a rejected leader does not exist.
-// Test: `surge_lacks_room_only_if_its_new_groups_were_refused`.
+/// A surge group of an old revision proves nothing, because the new template may fit. If no surge
+/// leader exists, the result is true only while a ResourceQuota rejects pods.
+// Test: `surge_lacks_capacity_only_if_its_new_groups_lack_nodes_or_quota`.
 fn surge_lacks_capacity(snapshot: &LwsSnapshot, limits: RolloutLimits, revision_key: &str) -> bool {
     let shortages = &snapshot.shortages;
-    // A claim is also missing if the name of its template is mistyped. That must not cost a good
-    // group its place. Test: `missing_claim_of_the_surge_replaces_no_revision_that_has_worked`.
+    // A missing ResourceClaim can mean a mistyped template name rather than a lack of quota. So
+    // ignore it if another revision has been available, whose groups would otherwise be replaced.
+    // Test: `missing_claim_of_the_surge_replaces_no_revision_that_has_been_available`.
     let may_be_mistyped = |shortage: &Shortage| {
         shortage.members.pods().any(Pod::lacks_claim)
             && was_other_revision_available(snapshot, revision_key)
@@ -176,10 +180,11 @@ fn surge_lacks_capacity(snapshot: &LwsSnapshot, limits: RolloutLimits, revision_
         && surge.all(|it| it.meta.label(label::REVISION) == revision_key && lacks_capacity(it))
 }
 
-/// Returns whether a leader is missing and rejected, and waiting is unlikely to change that.
+/// Returns whether admission rejects a missing leader of the old template, and waiting is unlikely
+/// to help.
 ///
-/// A webhook that cannot be reached may return, and a quota may have room again. The group then
-/// recovers on its old revision, which is worth the wait only if one has worked.
+/// An unreachable webhook or an exceeded quota may be temporary. In those cases, wait for the old
+/// leader if another revision has been available.
 // Test: `only_a_lasting_rejection_moves_a_missing_leader_to_the_new_template`.
 fn rejects_old_leaders(snapshot: &LwsSnapshot, sts: &StatefulSet, revision_key: &str) -> bool {
     let (lws, status) = (&snapshot.lws, &snapshot.lws.status);
@@ -189,7 +194,8 @@ fn rejects_old_leaders(snapshot: &LwsSnapshot, sts: &StatefulSet, revision_key: 
     };
     let webhook = WebhookFailure::from_message(&failure.message);
     let may_pass = lws.exceeds_quota() || matches!(webhook, Some(WebhookFailure::CallFailed(_)));
-    // The failure can be that of a new leader, while an old one is only terminating.
+    // The rejected pod may be a new leader. So also require that a leader below the partition is
+    // missing.
     let partition = unsigned(effective_partition(sts).min(sts.replicas));
     let leaders = snapshot.leaders.iter();
     let existing = count(leaders.filter(|leader| leader.meta.group_index() < Some(partition)));
@@ -201,7 +207,8 @@ fn was_other_revision_available(snapshot: &LwsSnapshot, revision_key: &str) -> b
     revisions.any(|it| it != revision_key)
 }
 
-/// Returns the lowest index that Kubernetes updates. Under `OnDelete` it updates no leader.
+/// Returns the lowest index that the StatefulSet controller updates. Under `OnDelete` it updates no
+/// pod, so the result is `replicas`.
 pub(crate) fn effective_partition(sts: &StatefulSet) -> i32 {
     if sts.on_delete {
         sts.replicas
@@ -220,9 +227,9 @@ pub(crate) fn is_edited(snapshot: &LwsSnapshot, revision_key: &str) -> bool {
     })
 }
 
-/// Returns the leader StatefulSet, unless its `status.updateRevision` is known to describe another
-/// revision than `revision_key`. With such a status, updated leaders would look old, and could be
-/// replaced again.
+/// Returns the leader StatefulSet, or `None` if its `status.updateRevision` is known to describe a
+/// revision other than `revision_key`. Such a stale status would make updated leaders look old, and
+/// they could be replaced again.
 // Test: `leader_is_old_after_an_edit_of_the_stateful_set_if_its_status_is_current`.
 fn up_to_date_sts<'a>(snapshot: &'a LwsSnapshot, revision_key: &str) -> Option<&'a StatefulSet> {
     let sts = snapshot.leader_sts.as_deref()?;

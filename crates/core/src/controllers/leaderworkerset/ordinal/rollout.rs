@@ -1,19 +1,20 @@
 //! Chooses the next replicas and partition of the leader StatefulSet in a rollout of a
 //! LeaderWorkerSet (LWS) with `groupIdentity: Ordinal`.
 //!
-//! As in a Deployment, no step takes either of two counts below the [floor](RolloutLimits::floor):
+//! The [floor](RolloutLimits::floor) is the minimum number of ready groups. As in a Deployment, no
+//! step takes either of two counts below the floor:
 //!
-//! - *Serving*: the groups that serve, or may. This preserves capacity.
-//! - *Kept*: the old groups, ready or not, plus the ready new ones. This paces the replacement of
-//!   unready groups, which may only be loading. It leaves out those that give way, and
-//!   `Rollout::min_kept` has one exception.
+//! - *Serving*: the groups that serve or may be serving.
+//! - *Kept*: the old groups, ready or not, plus the ready new groups. This count paces the
+//!   replacement of unready groups, which may only be loading. It excludes groups whose capacity is
+//!   being reclaimed.
 //!
 //! An old group at or above the partition is *exposed*: Kubernetes may delete it at any moment, so
-//! it is in neither count. See `docs/design/rollouts.md` for a worked example.
+//! it is in neither count. See `docs/design/rollouts.md` for an example.
 //!
-//! A standby manager that takes over while its watch of pods lags can take a ready old group for an
-//! unready one. The rollout then replaces that group early, can restart another one twice, and
-//! still finishes. The simulator allows for this in `random_rollout`.
+//! After a leader election, a lagging pod cache can show a ready old group as unready. The rollout
+//! then replaces that group early and may restart another group twice, but still finishes. The
+//! simulator allows for this in `random_rollout`.
 //!
 //! The module `stopped` takes over while the rollout is paused or past its progress deadline.
 
@@ -28,29 +29,33 @@ use crate::model::numbers;
 /// The rollout state stored in the leader StatefulSet.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StsState {
-    /// Its `spec.replicas`, including surge.
+    /// `spec.replicas` of the StatefulSet, including surge groups.
     pub replicas: u32,
-    /// Its partition; under `OnDelete`, its replicas.
+    /// The partition of the StatefulSet. Equals `replicas` under `OnDelete`, which updates no pod.
     pub partition: u32,
-    /// `spec.replicas` of the LWS as of the last apply.
+    /// The LWS's `spec.replicas` at the time when the StatefulSet was last written.
     pub desired_replicas: u32,
-    /// The recorded baseline of the rollout.
+    /// The recorded number of groups before the rollout.
     pub baseline: Option<u32>,
-    /// Its update strategy is `OnDelete`.
+    /// Whether the update strategy of the StatefulSet is `OnDelete`.
     pub on_delete: bool,
-    /// Its status is older than its spec, so it is unknown which leaders match its template.
+    /// Whether the StatefulSet's status is older than its spec. It is then unknown which leaders
+    /// match the template.
     pub is_unobserved: bool,
-    /// Its template changed without a new revision, as in `kubectl rollout restart`.
+    /// Whether the StatefulSet's template changed without a new revision, as in
+    /// `kubectl rollout restart`.
     pub is_edited: bool,
-    /// Its template was restored, and the old groups have later revisions.
+    /// Whether the rollout returns to a revision that is older than those of all groups to replace.
     pub is_rollback: bool,
-    /// Every surge group is unschedulable, or lacks pods because of a ResourceQuota. This is false
-    /// while all old groups that are down are [newly unready](crate::model::recovery).
+    /// Whether every surge group is unschedulable or blocked by a ResourceQuota. False while all
+    /// unready old groups have [only just become unready](crate::model::recovery), because they may
+    /// recover.
     pub surge_lacks_capacity: bool,
-    /// A desired group [cannot serve](crate::policies::capacity::cannot_serve), and no unready one
-    /// is merely loading or has a Ready leader.
-    pub are_non_serving_groups_broken: bool,
-    /// It tries to create leaders from an old template, which admission rejects.
+    /// Whether there are unready old groups below `spec.replicas`, and all of them [cannot
+    /// serve](crate::policies::capacity::cannot_serve). False if one is merely loading or has a
+    /// Ready leader.
+    pub old_groups_cannot_serve: bool,
+    /// Whether admission rejects the leaders that the StatefulSet creates from the old template.
     pub rejects_old_leaders: bool,
 }
 
@@ -59,27 +64,28 @@ pub struct StsState {
 pub struct RolloutStep {
     /// Lowest group index that is updated.
     pub partition: u32,
-    /// Groups to run.
+    /// Number of groups to run, including surge groups.
     pub replicas: u32,
     /// Number of groups before the rollout; `None` without a rollout.
     pub baseline: Option<u32>,
-    /// An unready group below the partition is replaced. That needs the `OnDelete` strategy:
-    /// otherwise its leader would be recreated from the old template.
+    /// Whether to use the `OnDelete` strategy, in order to replace an unready group below the
+    /// partition. Under `RollingUpdate`, its leader would be recreated from the old template.
     pub on_delete: bool,
 }
 
 /// The state of an existing group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct GroupState {
-    /// All of its pods are ready, for `minReadySeconds` if it is updated. It is not being deleted.
+    /// Whether all pods of the group are ready and it is not being deleted. An updated group must
+    /// have been ready for `minReadySeconds`.
     pub is_ready: bool,
-    /// Its leader was created from the current template.
+    /// Whether the leader was created from the current template.
     pub is_updated: bool,
-    /// It is old and unready, but its leader is Ready and so gets requests. An unready sidecar of
-    /// a worker, for example, does not keep it from answering them.
+    /// Whether the group is old and unready, but its leader is Ready and so gets requests. The
+    /// group may still answer them, for example if only a worker's sidecar is unready.
     pub may_be_serving: bool,
-    /// It is old and unready, and [gives way](crate::policies::capacity::NonServingGroup) to a new
-    /// group.
+    /// Whether the group is old and [does not serve](crate::policies::capacity::NonServingGroup),
+    /// and must be deleted because a new group needs its capacity.
     pub must_release_capacity: bool,
 }
 
@@ -102,19 +108,20 @@ impl GroupState {
     }
 }
 
-/// Two counts of the groups that serve. The floor applies to each, so a group that may be serving
-/// is protected like a ready one, but does not justify the removal of a ready one.
+/// A lower and an upper bound on the number of serving groups. The rollout keeps both at the
+/// required minimum. So an unready group with a Ready leader is protected, but never justifies
+/// deleting a ready group.
 // Test: `old_group_with_a_ready_leader_is_replaced_only_within_the_limits`.
 #[derive(Clone, Copy)]
-struct Serving {
-    /// The ready groups.
+struct ServingCounts {
+    /// The number of ready groups.
     ready: u32,
-    /// Those, and the groups that [may be serving](GroupState::may_be_serving).
+    /// The number of ready groups plus unready old groups with a Ready leader.
     at_most: u32,
 }
 
-impl Serving {
-    /// Returns whether each count is at the `floor`, or no lower than it was `before`.
+impl ServingCounts {
+    /// Returns whether each count is at least `floor`, or at least its value in `before`.
     fn keeps(self, floor: u32, before: Self) -> bool {
         self.ready >= floor.min(before.ready) && self.at_most >= floor.min(before.at_most)
     }
@@ -123,7 +130,8 @@ impl Serving {
 /// The existing groups below the leader StatefulSet's replica count, by index.
 pub type GroupStates = BTreeMap<u32, GroupState>;
 
-/// Returns the next step. `current` is `None` if the leader StatefulSet does not exist.
+/// Returns the next replicas and partition of the leader StatefulSet. `current` is `None` if that
+/// StatefulSet does not exist.
 ///
 /// All input comes from cluster objects, so a restarted manager continues where it stopped.
 pub fn next_step(
@@ -133,8 +141,8 @@ pub fn next_step(
     groups: &GroupStates,
 ) -> RolloutStep {
     let Some(current) = current else {
-        // Groups exist only if their StatefulSet was deleted without them. The partition protects
-        // them until it is known whether they match the template.
+        // Groups can exist here if their StatefulSet was deleted with `--cascade=orphan`. Set the
+        // partition above them until it is known whether they match the template.
         // Test: `recreated_stateful_set_gets_a_partition_above_the_existing_leaders`.
         let existing = groups
             .keys()
@@ -167,7 +175,8 @@ pub fn next_step(
     }
 }
 
-/// Returns the old groups that may be deleted once the step `applied` is written, unready first.
+/// Returns the indexes of the old groups that may be deleted once the StatefulSet has the settings
+/// `applied`. Unready groups come first.
 pub fn replaceable(limits: RolloutLimits, applied: RolloutStep, groups: &GroupStates) -> Vec<u32> {
     let RolloutStep {
         replicas,
@@ -191,18 +200,21 @@ pub fn replaceable(limits: RolloutLimits, applied: RolloutStep, groups: &GroupSt
             .take(usize::try_from(limit).unwrap_or(usize::MAX))
             .collect::<Vec<u32>>()
     };
-    // Deleting an exposed group that is down lowers no count.
+    // Old groups at or above the partition that are down can always be deleted, because they serve
+    // nothing.
     let mut indexes = old(partition..replicas, GroupState::is_down, u32::MAX);
-    // A group may have failed since the partition was lowered, so check the floor again.
+    // A group may have failed since the partition was lowered. So recount how many groups can be
+    // deleted without going below `floor`, the required minimum.
     // Test: `unready_group_is_replaced_before_an_exposed_group_that_the_floor_needs`.
     let serving = rollout.serving(replicas);
-    let mut surge_group = serving.at_most.saturating_sub(rollout.floor);
-    let mut leader_only_ready = old(partition..replicas, |it| it.may_be_serving, surge_group);
+    let mut above_floor = serving.at_most.saturating_sub(rollout.floor);
+    let mut leader_only_ready = old(partition..replicas, |it| it.may_be_serving, above_floor);
     if on_delete {
-        // A missing group is already being replaced, so it counts against the limit. A group that
-        // gives way is deleted regardless of the limit, because a new group needs its room.
+        // Under `OnDelete`, unready groups below the partition are replaced too. A missing group is
+        // already being replaced, so it counts against the limit. A group whose capacity a new
+        // group needs is deleted regardless of the limit.
         // Tests: `unready_old_groups_are_replaced_out_of_order`,
-        // `only_a_group_that_gives_way_is_replaced_below_the_floor`.
+        // `only_a_reclaimable_group_is_replaced_below_the_floor`.
         let below = limits.user_partition.min(partition)..partition;
         let missing = count_except(groups, below.clone(), |_| true);
         indexes.extend(
@@ -216,24 +228,24 @@ pub fn replaceable(limits: RolloutLimits, applied: RolloutStep, groups: &GroupSt
         let down = old(below.clone(), GroupState::is_down, kept_above_minimum);
         let limit = u32::min(
             kept_above_minimum - numbers::count(down.iter()),
-            surge_group - numbers::count(leader_only_ready.iter()),
+            above_floor - numbers::count(leader_only_ready.iter()),
         );
         leader_only_ready.extend(old(below, |it| it.may_be_serving, limit));
         indexes.extend(down);
     }
-    surge_group = u32::min(
-        surge_group - numbers::count(leader_only_ready.iter()),
+    above_floor = u32::min(
+        above_floor - numbers::count(leader_only_ready.iter()),
         serving.ready.saturating_sub(rollout.floor),
     );
     indexes.extend(leader_only_ready);
-    indexes.extend(old(partition..replicas, |it| it.is_ready, surge_group));
+    indexes.extend(old(partition..replicas, |it| it.is_ready, above_floor));
     indexes
 }
 
 /// Returns the baseline: the number of groups before the rollout.
 ///
-/// An LWS can be scaled up while the user's partition pauses its rollout. The baseline grows with
-/// it. Otherwise resuming would replace all the added groups at the same time.
+/// If the LWS is scaled up while the user's partition pauses its rollout, the baseline grows too.
+/// Otherwise resuming would replace all the added groups at once.
 // Test: `groups_added_while_paused_are_not_all_replaced_at_once`.
 fn baseline(
     limits: RolloutLimits,
@@ -250,31 +262,33 @@ fn baseline(
     limits.raise_baseline(current.baseline.unwrap_or(current.desired_replicas), ready)
 }
 
-/// The inputs from which a step is computed.
+/// The inputs from which the next replicas and partition are computed.
 #[derive(Clone, Copy)]
 struct Rollout<'a> {
     limits: RolloutLimits,
     groups: &'a GroupStates,
     floor: u32,
-    /// Groups from this index on are being removed, or do not exist yet.
+    /// The number of groups to consider. Groups at or above this index are being removed, or do not
+    /// exist yet.
     replicas: u32,
 }
 
 impl Rollout<'_> {
-    /// Returns the step that is written together with a new template.
+    /// Returns the replicas and partition to write together with a new template.
     ///
     /// The partition is above every existing desired group, so the write replaces none of them. It
-    /// is also above those surge groups of an interrupted rollout that are needed to stay at the
-    /// floor. Added groups are at or above it and start on the new template.
+    /// also protects any surge groups of an interrupted rollout that are needed to satisfy
+    /// `maxUnavailable`. Added groups start on the new template.
     fn start(self, current: StsState) -> RolloutStep {
         let desired = self.limits.desired_replicas;
         let replicas = if self.replicas < desired {
             desired
         } else if self.has_only_old_surge()
-            || (current.are_non_serving_groups_broken && self.floor >= desired)
+            || (current.old_groups_cannot_serve && self.floor >= desired)
         {
-            // In the second case, the old groups cannot serve and `maxUnavailable` is 0. They are
-            // replaced [in place](Self::replaces_in_place), so no surge group is added.
+            // Add no surge group if no desired group needs an update. Also add none if the old
+            // groups cannot serve and `maxUnavailable` is 0, because they are then replaced on
+            // their own nodes.
             // Test: `rollout_of_broken_groups_begins_without_surge`.
             self.retain_serving(desired, self.replicas)
         } else {
@@ -290,31 +304,35 @@ impl Rollout<'_> {
         }
     }
 
-    /// Returns whether a rollout is undone before it has replaced a desired group. Its surge groups
-    /// then need no update, and could take the room of a desired group that has failed.
+    /// Returns whether all desired groups already have the current template, as when a rollout is
+    /// undone before it replaced any. Updating the leftover surge groups would be useless, and they
+    /// could take capacity that a failed desired group needs.
     // Test: `undo_removes_a_surge_group_instead_of_updating_it_unless_it_serves`.
     fn has_only_old_surge(self) -> bool {
         let desired = 0..self.limits.desired_replicas;
         count_except(self.groups, desired, |group| group.is_updated) == 0
     }
 
-    /// Returns the next step for a StatefulSet that already has the current template.
+    /// Returns the next replicas and partition for a StatefulSet that already has the current
+    /// template.
     fn advance(self, current: StsState) -> RolloutStep {
         let desired = self.limits.desired_replicas;
         // Clamping the partition makes added groups start on the current template.
         let mut partition = current.partition.min(self.replicas);
         if current.is_edited && !current.is_unobserved {
-            // An admission webhook normally raises the partition together with such an edit, but it
-            // may have been unavailable.
+            // After an edit such as `kubectl rollout restart`, raise the partition to protect the
+            // ready groups. Our admission webhook normally does that, but it may have been
+            // unavailable.
             // Test: `partition_changes_only_once_the_stateful_set_is_observed`.
             partition = partition.max(self.safe_partition());
         }
-        // Scaling is a step of its own and exposes no group. The next reconcile decides that from
-        // the resized StatefulSet. Test: `scaling_during_a_rollout_exposes_no_further_old_group`.
+        // When scaling, do not also lower the partition. The next reconcile decides that from the
+        // resized StatefulSet.
+        // Test: `scaling_during_a_rollout_exposes_no_further_old_group`.
         let is_scaled = self.replicas < desired || current.desired_replicas != desired;
         if is_scaled {
-            // Outside a rollout, a removed group must not stay as a surge group. It would keep its
-            // nodes from the next revision of a DisaggregatedSet for as long as others are unready.
+            // Outside a rollout, do not keep a scaled-down group as a surge group just because
+            // other groups are unready. The next revision of a DisaggregatedSet may need its nodes.
             // Test: `scale_down_outside_a_rollout_leaves_no_unready_surge_group`.
             let is_rolling =
                 current.baseline.is_some() || current.replicas > current.desired_replicas;
@@ -329,8 +347,8 @@ impl Rollout<'_> {
                 ..RolloutStep::default()
             };
         }
-        // Until the StatefulSet controller has seen the last write, outdated leaders may look
-        // updated and would be counted as serving, so wait.
+        // Wait until the StatefulSet controller has seen the last write. Before that, outdated
+        // leaders may look updated and be counted as serving.
         // Test: `partition_changes_only_once_the_stateful_set_is_observed`.
         if current.is_unobserved {
             return RolloutStep {
@@ -357,12 +375,12 @@ impl Rollout<'_> {
         }
     }
 
-    /// Returns whether a rollout with `maxUnavailable: 0` runs no surge groups for now, so that old
-    /// groups that are down are replaced on their own nodes.
+    /// Returns whether a rollout with `maxUnavailable: 0` should run without surge groups for now.
+    /// Old groups that are down are then replaced on their own nodes.
     ///
-    /// A surge group must not get those nodes: once it served, it could never give them back to the
-    /// last desired group. So the surge returns only when the desired groups are ready.
-    // Test: `unready_old_groups_are_replaced_in_place_if_the_surge_lacks_room`.
+    /// If a surge group got those nodes and began to serve, it could never be removed to free them
+    /// for the last desired group. So the surge resumes only once the desired groups are ready.
+    // Test: `unready_old_groups_are_replaced_in_place_if_the_surge_lacks_capacity`.
     fn replaces_in_place(self, current: StsState) -> bool {
         let desired = self.limits.desired_replicas;
         let updatable = self.limits.user_partition..desired;
@@ -379,9 +397,10 @@ impl Rollout<'_> {
             }) > 0
     }
 
-    /// Returns the floor of the kept count. Without surge groups, one unready group at a time may
-    /// be replaced, or a rollout with `maxUnavailable: 0` could never advance in place.
-    // Test: `unready_old_groups_are_replaced_in_place_if_the_surge_lacks_room`.
+    /// Returns the minimum for [`Self::kept`], the number of old groups plus ready new groups.
+    /// Without surge groups, the minimum is at most `replicas - 1`. Otherwise a rollout with
+    /// `maxUnavailable: 0` could never replace an unready group.
+    // Test: `unready_old_groups_are_replaced_in_place_if_the_surge_lacks_capacity`.
     fn min_kept(self) -> u32 {
         if self.replicas == self.limits.desired_replicas {
             self.floor.min(self.replicas.saturating_sub(1))
@@ -398,7 +417,8 @@ impl Rollout<'_> {
         }
     }
 
-    /// Returns the next replica count. Surge is added only while an old group is not yet exposed.
+    /// Returns the next replica count. Surge groups are added only while an old group below
+    /// `partition` still waits for its update.
     // Test: `surge_is_added_only_to_replace_old_groups`.
     fn next_replicas(self, partition: u32) -> u32 {
         let desired = self.limits.desired_replicas;
@@ -417,7 +437,8 @@ impl Rollout<'_> {
         self.retain_serving(needed.min(limit), partition)
     }
 
-    /// Raises `replicas` so that no surge group is removed that the floor depends on.
+    /// Returns `replicas`, raised as needed to keep the surge groups without which too few groups
+    /// would serve.
     // Test: `surge_groups_that_the_floor_needs_stay`.
     fn retain_serving(self, replicas: u32, partition: u32) -> u32 {
         let before = self.serving(partition);
@@ -427,7 +448,8 @@ impl Rollout<'_> {
         })
     }
 
-    /// Returns the lowest partition that exposes no ready group that the floor depends on.
+    /// Returns the lowest partition at which enough groups keep serving, even if Kubernetes deletes
+    /// all old groups at or above it.
     fn safe_partition(self) -> u32 {
         let before = self.serving(self.replicas);
         first_accepted(0..self.replicas, |partition| {
@@ -435,17 +457,17 @@ impl Rollout<'_> {
         })
     }
 
-    /// Lowers the partition as far as the serving and kept counts allow.
+    /// Returns the next partition, lowered from `current` as far as `maxUnavailable` allows.
     ///
     /// The partition never rises, because updated leaders below it would restart on the old
     /// template.
     fn next_partition(self, current: u32, is_rollback: bool) -> u32 {
-        // Failures can push a count below the floor. Steps that do not lower it further are still
-        // allowed, so that a broken revision can be replaced.
+        // Failures may already have left fewer groups serving than required. Still allow steps that
+        // lose no further serving group, so that a failed revision can be replaced.
         // Test: `unready_groups_are_replaced_gradually`.
         let before = self.serving(current);
-        // After a rollback (see `revisions::rollback`), only groups of the restored revision may
-        // serve. The unready old groups are then broken and not loading, so all may go at once.
+        // If only the restored revision has ready groups after a rollback, assume that the unready
+        // old groups have failed and are not just loading. Replace them all at once.
         // Test: `rollback_replaces_a_failed_revision_despite_unready_restored_groups`.
         let is_restored = is_rollback && self.done() > 0 && before.ready == self.done();
         let kept = if is_restored {
@@ -458,43 +480,47 @@ impl Rollout<'_> {
         })
     }
 
-    /// Returns whether an unready old group may be replaced although the partition cannot reach it.
+    /// Returns whether the StatefulSet needs `OnDelete`, so that lws can replace an unready old
+    /// group below the partition.
     ///
-    /// Such a group consumes `maxUnavailable`, so the partition cannot pass the ready groups above
-    /// it, and the rollout would deadlock. Replacing it first costs no serving capacity.
+    /// That group uses up `maxUnavailable`, so the partition cannot pass the ready groups above it,
+    /// and the rollout would deadlock. Replacing the unready group first loses no serving group.
     // Test: `unready_old_groups_are_replaced_out_of_order`.
     fn needs_on_delete(self, partition: u32, current: StsState) -> bool {
         let user_partition = self.limits.user_partition;
-        // `OnDelete` would also update a missing leader below the user's partition.
+        // Do not use `OnDelete` while a leader below the user's partition is missing, because it
+        // would be recreated from the new template.
         // Test: `unready_old_groups_are_replaced_out_of_order`.
         if count_except(self.groups, 0..user_partition, |_| true) > 0 {
             return false;
         }
-        // An exposed group is not deleted while the floor depends on it, so it blocks as well.
+        // A ready old group above the partition is not deleted while `maxUnavailable` is used up.
+        // It blocks the rollout too, so treat it as below the partition.
         // Test: `unready_group_is_replaced_before_an_exposed_group_that_the_floor_needs`.
         let partition = partition.max(self.safe_partition());
         let below = || user_partition..partition;
         if count(self.groups, below(), |group| group.must_release_capacity) > 0 {
             return true;
         }
-        // A StatefulSet creates its leaders in order, and stops at the first that is rejected. No
-        // new group could start. Test: `rejected_old_leader_is_created_from_the_new_template`.
+        // A StatefulSet creates pods in order, and stops at the first that is rejected. So if
+        // admission rejects an old leader, use `OnDelete` to create it from the new template.
+        // Test: `rejected_old_leader_is_created_from_the_new_template`.
         if current.rejects_old_leaders && count_except(self.groups, below(), |_| true) > 0 {
             return true;
         }
         let has_leader_above_floor = self.serving(self.replicas).at_most > self.floor;
-        let broken = count_except(self.groups, below(), |group| {
+        let down = count_except(self.groups, below(), |group| {
             group.is_ready || group.is_updated || (group.may_be_serving && !has_leader_above_floor)
         });
-        broken > 0 && self.kept(partition) > self.min_kept()
+        down > 0 && self.kept(partition) > self.min_kept()
     }
 
-    /// Counts the serving groups that `partition` leaves running.
-    fn serving(self, partition: u32) -> Serving {
+    /// Counts the groups that keep serving if all old groups at or above `partition` are deleted.
+    fn serving(self, partition: u32) -> ServingCounts {
         let below = || 0..partition.min(self.replicas);
         let old = count(self.groups, below(), GroupState::is_old_and_ready);
         let ready = old.saturating_add(self.done());
-        Serving {
+        ServingCounts {
             ready,
             at_most: ready.saturating_add(count(self.groups, below(), |it| it.may_be_serving)),
         }
@@ -538,8 +564,8 @@ fn count_except(
     all.saturating_sub(count(groups, indexes, matches))
 }
 
-/// Bisects for the first number that a monotonic predicate accepts; returns the larger bound if
-/// there is none. A scan would take time in proportion to the requested replicas.
+/// Returns the first number in `range` that the monotonic predicate `accepts`, or the larger bound
+/// if there is none. Uses binary search, because the replica count can be huge.
 fn first_accepted(mut range: Range<u32>, accepts: impl Fn(u32) -> bool) -> u32 {
     while !range.is_empty() {
         let middle = range.start.midpoint(range.end);

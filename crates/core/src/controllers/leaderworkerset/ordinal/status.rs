@@ -97,9 +97,9 @@ pub(crate) fn observed_rollout(
 /// Numbers of Ordinal groups. A *desired* group has an index below `spec.replicas`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 struct GroupCounts {
-    /// Exhausted groups, surge included.
+    /// Groups that exceeded their restart limit, including surge groups.
     exhausted: u32,
-    /// Desired groups that are exhausted.
+    /// Groups below `spec.replicas` that exceeded their restart limit.
     exhausted_desired: u32,
     /// Ready groups, surge included.
     ready: u32,
@@ -157,7 +157,8 @@ impl GroupCounts {
             || self.serving.saturating_add(self.exhausted_desired) < limits.desired_replicas
     }
 
-    /// Returns whether no desired group needs an old revision any more.
+    /// Returns whether the rollout is complete: the partition is 0, and all desired groups are
+    /// updated and available.
     fn is_update_done(self, limits: RolloutLimits) -> bool {
         limits.user_partition == 0 && self.to_update_done == limits.desired_replicas
     }

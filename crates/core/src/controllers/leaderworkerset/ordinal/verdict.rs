@@ -1,4 +1,4 @@
-//! Decides what the leader StatefulSet needs for the step that [`rollout`] chooses.
+//! Builds the desired leader StatefulSet from the replicas and partition that [`rollout`] chooses.
 
 use std::collections::BTreeSet;
 
@@ -27,22 +27,23 @@ use crate::model::{Pod, PodGroupRef, StatefulSet};
 use crate::plan::events::Event;
 use crate::resources::leader_sts::{self, LeaderSts, leader_sts, on_delete_patch};
 
-/// The next rollout step, with the observations that it follows from.
+/// The next replicas and partition of the leader StatefulSet, with the state that they were derived
+/// from.
 pub(crate) struct OrdinalRollout<'a> {
     /// The leader StatefulSet, if the LeaderWorkerSet controls or adopts it.
     sts: Option<&'a StatefulSet>,
     groups: Vec<OrdinalGroup>,
     states: GroupStates,
-    /// The step that `sts` is in.
+    /// The current rollout state of `sts`.
     current: Option<StsState>,
     stop: Option<StopCause>,
-    /// The [`eviction_surge`] among the replicas of `next`.
+    /// How many of `next.replicas` are surge groups for evictions.
     eviction_surge: u32,
     pub next: RolloutStep,
 }
 
 impl<'a> OrdinalRollout<'a> {
-    /// Chooses the next rollout step.
+    /// Chooses the next replicas and partition of the leader StatefulSet.
     pub fn decide(context: &LwsContext<'a>, now: Timestamp) -> Self {
         let (snapshot, limits, revision) = (context.snapshot, context.limits, &context.revision);
         let sts = context.workload.owned().and(snapshot.leader_sts.as_deref());
@@ -52,8 +53,8 @@ impl<'a> OrdinalRollout<'a> {
         let replicas = current.map_or(limits.desired_replicas, |current| current.replicas);
         let states = groups::states(&groups, replicas);
         let changed = revision.template_changed;
-        // A rollout can be in progress without any old group, which only the revisions in the
-        // StatefulSet's status show.
+        // Also check whether the StatefulSet's `currentRevision` and `updateRevision` differ,
+        // because a rollout can be in progress while no old group exists.
         let is_rolling = changed
             || states.values().any(|group| !group.is_updated)
             || sts.is_some_and(|sts| !sts.has_one_revision());
@@ -67,7 +68,8 @@ impl<'a> OrdinalRollout<'a> {
             Some((current, _)) => stopped::next_step(limits, current, changed, &states),
             None => rollout::next_step(limits, current, changed, &states),
         };
-        // The surge of a rollout outlasts its old groups, and only the rollout may remove it.
+        // A rollout keeps its surge groups after the last old group is gone. Until it has removed
+        // them, do not let evictions change the replica count.
         // Test: `surge_group_stays_until_the_last_new_group_is_ready`.
         let has_surge =
             step.replicas > limits.desired_replicas && snapshot.surge_evictions.eviction_surge == 0;
@@ -77,8 +79,9 @@ impl<'a> OrdinalRollout<'a> {
             } else {
                 let mut eviction_surge =
                     eviction_surge::for_ordinal(&snapshot.surge_evictions, limits, now);
-                // A spare that the pod cache has yet to show may be the only group that serves.
-                // Test: `ordinal_spare_stays_while_the_pod_cache_lacks_it`.
+                // If the pod cache lacks some leaders, keep the surge groups for evictions. An
+                // uncached surge group may be the only group that serves.
+                // Test: `ordinal_surge_group_stays_while_the_pod_cache_lacks_it`.
                 if sts.is_some_and(|sts| unsigned(sts.status.replicas) > count(groups.iter())) {
                     eviction_surge = eviction_surge.max(snapshot.surge_evictions.eviction_surge);
                 }
@@ -104,7 +107,8 @@ impl<'a> OrdinalRollout<'a> {
         }
     }
 
-    /// Returns the StatefulSet for the next step, and the leaders that its controller skips.
+    /// Builds the desired leader StatefulSet for the next rollout step, and lists the leaders that
+    /// lws must delete itself.
     // Test: `blocked_leader_is_deleted_only_if_the_stateful_set_would_recreate_it_as_updated`.
     pub fn workload(
         &self,
@@ -116,8 +120,8 @@ impl<'a> OrdinalRollout<'a> {
         let leaders = context.leader_template(pod_group);
         let template = TemplateWrite::decide(context, &leader_sts::template(&leaders), now);
         let next = match self.current {
-            // A write that restores the template raises the partition, as for a new template, so
-            // that it replaces no group.
+            // If the write repairs the pod template, raise the partition above all groups, so that
+            // the write itself replaces none.
             // Test: `template_of_another_revision_is_not_relabeled_but_replaced`.
             Some(current) if template.restores() => RolloutStep {
                 partition: self.next.partition.max(current.replicas),
@@ -141,12 +145,13 @@ impl<'a> OrdinalRollout<'a> {
         if let Some(cause) = self.stop {
             cause.record(&mut desired);
         }
-        // The server-side apply only preserves `OnDelete`. The switch itself is a `Workaround`.
+        // Keep `OnDelete` in the server-side apply only if the StatefulSet already has it. A
+        // separate patch (`Workaround::SwitchToOnDelete`) makes the switch.
         if next.on_delete && self.sts.is_some_and(|sts| sts.on_delete) {
             json_patch::merge(&mut desired, &on_delete_patch());
         }
         if let Some(retry) = retry {
-            retry.mark_leader_workload(&mut desired);
+            retry.annotate_leader_workload(&mut desired);
         }
         let verdict = assess_workload(context, desired, template, now);
         WorkloadVerdict {
@@ -154,8 +159,8 @@ impl<'a> OrdinalRollout<'a> {
             removes_groups: self.current.is_some_and(|current| {
                 next.replicas < current.replicas || next.partition < current.partition
             }),
-            // Workarounds wait until the StatefulSet has this step, or it would recreate a deleted
-            // leader from the old template.
+            // Delete leaders only once the StatefulSet is up to date. Otherwise it would recreate
+            // them from the old template.
             workarounds: match (&verdict.change, self.sts) {
                 (WorkloadChange::Unchanged, Some(sts)) => self.workarounds(context, sts, retry),
                 _ => Vec::new(),
@@ -164,8 +169,8 @@ impl<'a> OrdinalRollout<'a> {
         }
     }
 
-    /// Returns whether enough of the last write took effect that a leader can be deleted. If a
-    /// policy forces `OnDelete`, a deleted leader still returns on the new template.
+    /// Returns whether a deleted leader would be recreated from the new template. That holds if
+    /// admission did not alter the last write, or only forced the `OnDelete` strategy.
     // Test: `leader_is_not_deleted_if_a_mutated_write_would_bring_it_back_outdated`.
     fn is_step_in_effect(&self, context: &LwsContext<'_>) -> bool {
         mutated_write::last(context).is_none_or(|mutated| {
@@ -173,10 +178,11 @@ impl<'a> OrdinalRollout<'a> {
         })
     }
 
-    /// Returns the steps that the StatefulSet controller would not take.
+    /// Returns the writes that lws must make because the StatefulSet controller would not make
+    /// progress.
     ///
     /// That controller waits while leaders are unready or cannot be created, even if they need the
-    /// resources of old or scaled-down groups. It also never updates a leader below the partition.
+    /// nodes of old or scaled-down groups. It also never updates a leader below the partition.
     // Tests: `leader_below_the_partition_is_deleted_only_under_on_delete`,
     // `exposed_leader_is_deleted_while_the_stateful_set_waits_for_a_terminating_one`.
     fn workarounds(
@@ -201,7 +207,8 @@ impl<'a> OrdinalRollout<'a> {
         workarounds
     }
 
-    /// Returns the leaders of the old groups that the controller has to delete itself.
+    /// Returns the old leaders that are due for replacement, but that the StatefulSet controller
+    /// would not delete.
     // Test: `blocked_leader_is_deleted_only_if_the_stateful_set_would_recreate_it_as_updated`.
     fn skipped_leaders<'s>(&self, context: &LwsContext<'s>, sts: &StatefulSet) -> Vec<&'s Pod> {
         let leaders = context.snapshot.leaders.iter().filter(|leader| {
@@ -222,7 +229,8 @@ impl<'a> OrdinalRollout<'a> {
         ));
         let mut skipped = Vec::new();
         for leader in leaders {
-            // The group controller itself removes a group that has exceeded `maxGroupRestarts`.
+            // Skip a group that exceeded `maxGroupRestarts`, because the group controller removes
+            // it.
             if !leader.is_exhausted()
                 && let Some(index) = leader.meta.group_index()
                 && indexes.contains(&index)

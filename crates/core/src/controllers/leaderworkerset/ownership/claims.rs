@@ -1,14 +1,14 @@
 //! Enforces `persistentVolumeClaimRetentionPolicy` for the PersistentVolumeClaims (claims) of a
 //! LeaderWorkerSet (LWS), and gives them the labels of their templates.
 //!
-//! With `whenDeleted: Delete` the LWS owns the claims, and the garbage collector deletes them. With
-//! `whenScaled: Delete` the claims of desired groups are annotated with the LWS's UID, and only
-//! annotated claims are deleted once their group is gone. A group index at or above `replicas` is
-//! not enough, because the claim may have been retained by an earlier policy or LWS, or belong to a
-//! surge group.
+//! With `whenDeleted: Delete`, the LWS owns the claims, and the garbage collector deletes them.
 //!
-//! A DisaggregatedSet scales down and deletes its child LWSs in every rollout. For a child, the
-//! policy therefore refers to the DisaggregatedSet, which takes the LWS's place as the owner.
+//! With `whenScaled: Delete`, the claims of desired groups are annotated with the LWS's UID. Only
+//! annotated claims are deleted once their group is gone. Other claims may have been retained by an
+//! earlier policy or LWS, or belong to a surge group.
+//!
+//! A DisaggregatedSet scales down and deletes its child LWSs in every rollout. So for a child, the
+//! policy follows the DisaggregatedSet, which then owns the claims.
 // Tests: `adopts_and_deletes_only_claims_that_this_lws_used`,
 // `claims_of_a_child_follow_the_policy_of_its_role`.
 
@@ -41,7 +41,7 @@ enum ClaimChange {
     /// Delete the claim, whose group was scaled down.
     Delete,
     /// Set the owner reference for `whenDeleted`, set or remove the annotation for `whenScaled`,
-    /// and add the [`pending_labels`].
+    /// and add the labels of the claim template.
     Update { should_annotate: bool },
 }
 
@@ -65,7 +65,8 @@ pub(crate) fn plan(snapshot: &LwsSnapshot) -> Vec<Step> {
     }
 
     let mut steps = Vec::new();
-    // The policy of a child comes from its DisaggregatedSet, whose cached copy may be stale.
+    // If the policy comes from a parent DisaggregatedSet, first check that its cached copy is not
+    // stale.
     // Test: `claims_of_a_child_follow_the_policy_of_its_role`.
     if let Some(ds) = &retention.parent {
         steps.push(check_owner(Kind::DisaggregatedSet, &ds.meta));
@@ -98,16 +99,16 @@ fn assess(
         return Some(ClaimChange::Delete);
     }
 
-    // The StatefulSet controller would restore its owner reference until the retention policy of
-    // the leader StatefulSet has been changed to `Retain`.
+    // Leave the claim alone until the leader StatefulSet's retention policy is `Retain`. Before
+    // that, the StatefulSet controller would restore its own owner reference.
     // Test: `claim_is_not_taken_from_a_leader_stateful_set_that_would_take_it_back`.
     let leader_sts = snapshot.leader_sts.as_ref();
     if leader_sts.is_some_and(|sts| sts.deletes_claims && meta.is_controlled_by(&sts.meta.uid)) {
         return None;
     }
 
-    // The previous replica count covers a scale-down that is applied together with the policy, or
-    // before the policy is first reconciled.
+    // Use the previous replica count if it is higher, so that the policy also covers a scale-down
+    // in the same edit that set the policy.
     let previous = leader_sts
         .and_then(|sts| state::applied_replicas(&sts.meta))
         .and_then(|replicas| i32::try_from(replicas).ok());
@@ -115,7 +116,8 @@ fn assess(
     let should_annotate =
         policy.when_scaled && (is_annotated || i64::from(group) < i64::from(replicas));
     let controller = meta.controller_ref.as_ref().map(|owner| &owner.uid);
-    // An ownerless claim of a group that this LWS does not run may be left from an earlier LWS.
+    // Do not adopt an ownerless claim whose group index is beyond the replicas. It may be left from
+    // an earlier LWS.
     // Test: `adopts_and_deletes_only_claims_that_this_lws_used`.
     let with_surge = replicas.max(leader_sts.map_or(0, |sts| sts.replicas));
     if controller.is_none() && !is_annotated && i64::from(group) >= i64::from(with_surge) {
@@ -194,13 +196,13 @@ fn update(lws: &Lws, retention: &Retention, claim: &VolumeClaim, should_annotate
     Step::new(Reason::ClaimDiffers, intent).on_error(on_error)
 }
 
-/// Returns whether a group is neither desired nor running. Kubernetes keeps a deleted claim until
-/// the last terminating worker has stopped using it.
+/// Returns whether a group has been scaled down and has no leader or worker StatefulSet.
+/// Terminating workers need no check, because Kubernetes keeps a deleted claim while a pod uses it.
 // Test: `claim_is_deleted_only_once_nothing_wants_or_runs_its_group`.
 fn is_scaled_down(snapshot: &LwsSnapshot, running: &BTreeSet<u32>, group: u32) -> bool {
     let excludes = |replicas: i32| i64::from(group) >= i64::from(replicas);
-    // A rollout lowers the `replicas` of a child. Only scaling its role lowers the
-    // `initial-replicas` annotation.
+    // For the child of a DisaggregatedSet, also check the `initial-replicas` annotation. A rollout
+    // lowers the child's `replicas`, but only a real scale-down lowers that annotation.
     // Test: `claim_is_deleted_only_once_nothing_wants_or_runs_its_group`.
     let meta = &snapshot.lws.meta;
     let role_excludes = meta.ds_key().is_none()
@@ -217,8 +219,9 @@ fn is_scaled_down(snapshot: &LwsSnapshot, running: &BTreeSet<u32>, group: u32) -
         && !running.contains(&group)
 }
 
-/// Puts the stored claim templates into the desired leader StatefulSet, and returns a warning if
-/// they differ from the LWS's. They are immutable, so a change would block scaling and rollouts.
+/// Copies the stored `volumeClaimTemplates` into the desired leader StatefulSet, and returns a
+/// warning if they differ from those of the LWS. The field is immutable, so changing it would make
+/// every write fail.
 // Test: `leaders_keep_their_claim_templates_with_a_warning`.
 pub(crate) fn keep_templates(
     lws: &Lws,
@@ -227,7 +230,8 @@ pub(crate) fn keep_templates(
 ) -> Option<Event> {
     let templates = lws.spec.leader_worker_template.claim_templates();
     let stored_templates = stored.unpack_claim_templates();
-    // The comparison ignores labels, but those that a webhook has added are immutable too.
+    // Also keep the stored templates if they have labels, for example from a webhook. The
+    // comparison ignores labels, but they are immutable too.
     // Test: `claim_labels_stay_only_in_a_leader_stateful_set_that_has_them`.
     let has_labels = stored_templates
         .iter()
@@ -257,8 +261,8 @@ pub(crate) fn keep_templates(
     ))
 }
 
-/// Returns the LWS with the claim templates that its leaders really get, so that a dry run rejects
-/// a mount of a template that was added after the leader StatefulSet was created.
+/// Returns a copy of the LWS with the immutable claim templates of the existing leader StatefulSet.
+/// A dry run of that copy rejects mounts of claim templates that were added later.
 // Test: `dry_run_has_no_volume_for_a_claim_template_that_leaders_lack`.
 pub(crate) fn with_stored_templates(snapshot: &LwsSnapshot) -> Lws {
     let mut lws = Lws::clone(&snapshot.lws);

@@ -1,9 +1,8 @@
-//! Finds the workloads that run the pods of a LeaderWorkerSet (LWS) a second time.
+//! Finds workloads that run a second copy of the pods of a LeaderWorkerSet (LWS).
 //!
-//! Upstream v0.10 lacks `groupIdentity: Hash`. While it manages such a set, it adds a leader
-//! StatefulSet beside the Deployment, and a second worker StatefulSet to each leader. If its CRD
-//! has also dropped the field, the set is Ordinal from then on, and the Deployment is the
-//! duplicate.
+//! Upstream v0.10 does not support `groupIdentity: Hash`. If it manages such a set, it adds a
+//! leader StatefulSet beside the Deployment, and a second worker StatefulSet to each leader. If its
+//! CRD has also pruned the field, the set becomes Ordinal, and the Deployment is the duplicate.
 
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::label;
@@ -16,14 +15,15 @@ use crate::plan::{Intent, OnError, Reason, Step};
 /// A workload that the set controls and no longer needs.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Duplicate<'a> {
-    /// The leader workload of the other `groupIdentity`.
+    /// A leader StatefulSet in a Hash set, or a leader Deployment in an Ordinal set.
     Leaders(Kind, &'a Meta),
     /// The StatefulSet with the [duplicate](GroupView::is_duplicate) workers of one leader.
     Workers(&'a Meta),
 }
 
 impl Duplicate<'_> {
-    /// Builds the deletion. It fails if the owner or the status has changed since it was read.
+    /// Builds the deletion of the duplicate, which fails if the object has changed since it was
+    /// read.
     pub(super) fn step(self, lws: &Lws) -> Step {
         let intent = match self {
             Self::Leaders(kind, meta) => Intent::delete_unchanged(kind, meta),
@@ -38,7 +38,8 @@ impl Duplicate<'_> {
 
 /// Returns the duplicates that can be deleted now.
 pub(super) fn find(snapshot: &LwsSnapshot) -> Vec<Duplicate<'_>> {
-    // An unknown `groupIdentity` counts as Ordinal, so either workload may be the right one.
+    // An unsupported `groupIdentity` is read as Ordinal, so either workload may be the right one.
+    // Delete nothing.
     // Test: `deployment_is_the_duplicate_of_a_set_that_lost_its_identity`.
     if snapshot.lws.unsupported.blocks_rollout() {
         return Vec::new();
@@ -69,13 +70,15 @@ fn leaders(snapshot: &LwsSnapshot) -> Option<Duplicate<'_>> {
             )
         }
     };
-    // Another program can give its own workload the same name and owner, but runs no leaders in it.
+    // Check that the workload selects leader pods, because another program can give its own
+    // workload the same name and owner.
     // Test: `only_live_workloads_of_the_set_are_deleted`.
     let runs_leaders = selector.as_ref()?.get(label::WORKER_INDEX) == Some("0");
     if !meta.is_controlled_by(&lws.meta.uid) || !runs_leaders || meta.is_terminating() {
         return None;
     }
-    // The Services select the duplicate groups too, so these may be the only ones that serve.
+    // Keep ready duplicates until enough of the set's own groups are ready. Services select the
+    // duplicates too, so they may be the only groups that serve.
     // Test: `duplicates_stay_while_the_set_needs_them`.
     let ready = own_leaders(snapshot).filter(|leader| is_ready(snapshot, leader));
     if ready_leaders > 0 && count(ready) < unsigned(lws.spec.replicas()) {

@@ -34,8 +34,8 @@ impl Availability {
         Self(leaders.iter().map(entry).collect())
     }
 
-    /// Returns whether a leader's group has yet to stay ready for `minReadySeconds`. Without that
-    /// field, no group waits, not even an unready one.
+    /// Returns whether a leader's group has not yet been ready for `minReadySeconds`. Always false
+    /// if that field is unset, even for an unready group.
     pub(crate) fn is_waiting(&self, leader: &Pod, now: Timestamp) -> bool {
         match self.0.get(&leader.meta.uid) {
             Some(available_at) => available_at.is_none_or(|time| time > now),

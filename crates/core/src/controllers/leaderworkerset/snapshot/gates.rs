@@ -1,4 +1,4 @@
-//! Collects what the gated leaders of a LeaderWorkerSet may have to wait for.
+//! Collects what leaders may have to wait for before their scheduling gate is removed.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,24 +15,27 @@ use crate::plan::ownership::{
 };
 use crate::resources::worker_sts::worker_sts_name;
 
-/// The state that determines whether gated leaders can start. Each set holds leader UIDs.
+/// The state that determines whether a leader's scheduling gate can be removed. Each `BTreeSet`
+/// holds leader UIDs.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct GateSnapshot {
     /// The leaders whose per-group Service exists.
     pub(crate) with_service: BTreeSet<Uid>,
-    /// The leaders whose index still has workers of an earlier leader, or a StatefulSet that can
-    /// create some.
+    /// The leaders whose group index still has workers of an earlier leader, or an old StatefulSet
+    /// that can create such workers.
     pub(crate) with_old_workers: BTreeSet<Uid>,
     /// The leaders whose worker StatefulSet has yet to be adopted or deleted.
     pub(crate) with_orphaned_workers: BTreeSet<Uid>,
-    /// The leaders whose predecessor has failed, while the group controller has yet to apply
+    /// The leaders that replace a failed leader. They wait until the group controller has applied
     /// `failurePolicy`, `maxGroupRestarts` and `restartBackoff`.
     pub(crate) after_failure: BTreeSet<Uid>,
-    /// The order of the rollout, if there is one.
+    /// The state that limits how many new groups of a rollout start at once, if such a limit
+    /// applies.
     pub order: Option<StartOrder>,
-    /// See [`quota::is_quota_needed`].
+    /// Whether a ResourceQuota rejects a pod of a group that is allowed to start.
     pub(crate) is_quota_needed: bool,
-    /// See [`quota::has_reclaimed_quota`].
+    /// Whether lws deleted a group of this set to reclaim capacity, and a quota in the namespace is
+    /// still exceeded.
     pub(crate) has_reclaimed_quota: bool,
 }
 
@@ -70,8 +73,8 @@ fn has_own_service(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
     service.is_some_and(|service| is_final_service(service, leader, lws.key()))
 }
 
-/// Returns whether the previous leader has failed. The cache keeps the tombstone of a leader only
-/// if it failed before its deletion.
+/// Returns whether the previous leader of this name has failed. The cache remembers a deleted
+/// leader (as a tombstone) only if it had failed.
 fn follows_failure(leader: &Pod, cache: &Cache) -> bool {
     let group = cache.group(leader.key());
     group.is_some_and(|group| group.tombstones().any(|deleted| deleted.pod.is_leader()))
@@ -90,8 +93,8 @@ fn has_old_workers(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
 
 /// Returns whether a worker with the index of `leader` is about to be removed.
 ///
-/// Nothing deletes a worker that was orphaned or restored from a backup, so waiting for one would
-/// never end. It is adopted instead, unless it belongs to the gang of another leader.
+/// An orphaned or restored worker is normally adopted instead, so the leader must not wait for its
+/// removal. The exception is a worker in the gang of another leader.
 fn will_be_removed(worker: &Pod, leader: &Pod, cache: &Cache) -> bool {
     if worker.meta.is_terminating() {
         return true;

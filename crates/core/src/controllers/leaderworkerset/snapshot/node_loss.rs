@@ -7,12 +7,13 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::leaderworkerset::GroupIdentity;
 
 use crate::cache::Cache;
+use crate::controllers::leaderworkerset::steps::report_problem;
 use crate::model::{Lws, NodeState, Pod};
 use crate::plan::events::{Action, Event};
 use crate::policies::capacity::node_pool::{NodePools, PoolState};
-use crate::status::conditions::{ConditionDetail, NODE_LOST, announce, set_or_remove};
+use crate::status::conditions::{ConditionDetail, NODE_LOST};
 
-/// The number of nodes that a message names.
+/// The maximum number of nodes that the `NodeLost` message lists.
 const MAX_NAMED_NODES: usize = 3;
 
 /// The effect on one LeaderWorkerSet of the nodes that are not Ready or were deleted.
@@ -20,14 +21,15 @@ const MAX_NAMED_NODES: usize = 3;
 pub struct NodeLoss {
     /// The lost nodes that have a pod of the LeaderWorkerSet.
     nodes: BTreeSet<Box<str>>,
-    /// The group of such a pod has not been replaced. A Hash pod stays terminating until its node
-    /// returns, but is not waited for.
+    /// Whether a group with a pod on a lost node has not been replaced. A terminating pod of a Hash
+    /// set does not count, because its replacement does not wait for it.
     pub(crate) has_unreplaced_group: bool,
-    /// All those Nodes were deleted.
+    /// Whether the Node objects of all lost nodes were deleted.
     are_nodes_deleted: bool,
-    /// Most nodes of the cluster are lost.
+    /// Whether most nodes of the cluster are lost.
     is_cluster_wide: bool,
-    /// The state of a pool that keeps a pod on its lost node, if there is one.
+    /// The state of the nodes that a replacement could use. It explains why a group stays on its
+    /// lost node.
     pool: PoolState,
 }
 
@@ -70,21 +72,8 @@ impl NodeLoss {
         conditions: &mut Vec<Condition>,
         now: Timestamp,
     ) -> Option<Event> {
-        let generation = lws.meta.generation;
-        if self.nodes.is_empty() {
-            set_or_remove(conditions, NODE_LOST, None, generation, now);
-            return None;
-        }
-        let detail = self.detail(lws);
-        if !announce(conditions, NODE_LOST, true, &detail, generation, now) {
-            return None;
-        }
-        Some(Event::warning(
-            lws,
-            "NodeLost",
-            Action::Update,
-            detail.message,
-        ))
+        let detail = (!self.nodes.is_empty()).then(|| self.detail(lws));
+        report_problem(lws, NODE_LOST, Action::Update, detail, conditions, now)
     }
 
     fn detail(&self, lws: &Lws) -> ConditionDetail {
@@ -127,7 +116,7 @@ impl NodeLoss {
             }
             PoolState::Full => {
                 let effect = "Another group already lacks nodes, so their groups stay until there \
-                              is room or Kubernetes evicts them.";
+                              is free capacity or Kubernetes evicts them.";
                 return ConditionDetail::new(NODE_LOST, format!("{problem} {effect} {remedy}"));
             }
             PoolState::Usable(_) => {}
@@ -141,7 +130,7 @@ impl NodeLoss {
             Some(policy) if policy.force_delete_after_seconds().is_some() => "",
             _ if lws.spec.group_identity() == GroupIdentity::Hash => "",
             Some(_) | None if lws.replacement_wait().is_some() => {
-                ". Until then, an Ordinal group gets a spare if there is room for it"
+                ". Until then, an Ordinal group gets a surge group if there is free capacity"
             }
             Some(_) | None => {
                 ". An Ordinal group cannot be replaced until then, unless you set \

@@ -1,5 +1,5 @@
-//! Finds the groups that a rollout may retire because they
-//! [cannot serve](crate::policies::capacity::cannot_serve).
+//! Finds the groups that a rollout may delete because they [cannot
+//! serve](crate::policies::capacity::cannot_serve).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,19 +14,20 @@ use crate::model::numbers::count;
 use crate::model::{Cause, Lws, Pod, recovery};
 use crate::policies::capacity::{CapacityDemand, NonServingGroup, Shortages};
 
-/// The idle groups of a LeaderWorkerSet in which a pod is blocked or lacks room.
+/// The unready groups of a LeaderWorkerSet that occupy capacity. Empty unless some pod of the set
+/// cannot start or lacks capacity.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct NonServingGroups(Vec<Entry>);
+pub struct NonServingGroups(Vec<RetirementCandidate>);
 
 #[derive(Clone, Debug, PartialEq)]
-struct Entry {
+struct RetirementCandidate {
     leader: Arc<Pod>,
-    /// The group [cannot serve](crate::policies::capacity::cannot_serve), and its leader is not
-    /// Ready either.
+    /// Whether the group [cannot serve](crate::policies::capacity::cannot_serve), for example
+    /// because of a bad image, and its leader is not Ready.
     is_down_for_good: bool,
-    /// A group with the revision of the leader workload waits for room that this one has.
-    is_in_the_way: bool,
-    /// See [`recovery::rollout_deadline`].
+    /// Whether a group of the current revision waits for capacity that this group occupies.
+    occupies_needed_capacity: bool,
+    /// Until when a rollout expects the group to recover, because it has only just become unready.
     newly_unready_until: Option<Timestamp>,
 }
 
@@ -37,8 +38,8 @@ impl NonServingGroups {
         blocked_pods: &[Arc<Pod>],
         cache: &Cache,
     ) -> Self {
-        // Without a blocked pod or a shortage there is nothing to find, so no pod is visited.
-        // Every pod lacks a sandbox for a moment, so that does not count.
+        // Skip the scan of all pods unless some pod cannot start or lacks capacity. A missing
+        // sandbox does not count, because every pod lacks one briefly.
         let only_lack_sandboxes = blocked_pods
             .iter()
             .all(|pod| Cause::of(pod) == Some(Cause::NoSandbox));
@@ -50,15 +51,15 @@ impl NonServingGroups {
         let is_current = |leader: &Pod| leader.meta.label(label::REVISION) == revision;
         let mut waiting = Vec::from_iter(&shortages.groups);
         waiting.retain(|shortage| is_current(&shortage.members.leader));
-        let idle = Vec::from_iter(NonServingGroup::all(lws, cache));
-        let wanted = if idle.iter().all(|group| is_current(&group.members.leader)) {
+        let groups = Vec::from_iter(NonServingGroup::all(lws, cache));
+        let demand = if groups.iter().all(|group| is_current(&group.members.leader)) {
             CapacityDemand::default()
         } else {
             CapacityDemand::new(&waiting, &lws.spec.leader_worker_template, lws, cache)
         };
-        let entries = idle.into_iter().map(|group| Entry {
+        let entries = groups.into_iter().map(|group| RetirementCandidate {
             is_down_for_good: group.cannot_serve && !group.members.leader.ready,
-            is_in_the_way: group.occupies(&wanted),
+            occupies_needed_capacity: group.occupies(&demand),
             newly_unready_until: recovery::rollout_deadline(
                 &group.members.leader,
                 &group.members.workers,
@@ -68,50 +69,56 @@ impl NonServingGroups {
         Self(entries.collect())
     }
 
-    /// Returns whether there are idle old groups below the index `desired`, and all of them are
-    /// down for good. `revision` is the new one.
-    pub(crate) fn are_all_broken(&self, revision: &str, desired: u32) -> bool {
-        let is_desired = |group: &&Entry| group.leader.meta.group_index() < Some(desired);
+    /// Returns whether unready old groups exist below the index `desired`, and all of them cannot
+    /// serve and have an unready leader. `revision` is the new revision.
+    pub(crate) fn are_all_down_for_good(&self, revision: &str, desired: u32) -> bool {
+        let is_desired =
+            |group: &&RetirementCandidate| group.leader.meta.group_index() < Some(desired);
         let mut groups = self.old(revision).filter(is_desired).peekable();
         groups.peek().is_some() && groups.all(|group| group.is_down_for_good)
     }
 
-    /// Returns whether there are old groups without a Ready leader, and all are newly unready.
+    /// Returns whether old groups with an unready leader exist, and all of them became unready so
+    /// recently that they may still recover.
     pub(crate) fn may_all_recover(&self, revision: &str, now: Timestamp) -> bool {
         let mut groups = self.old(revision).filter(|it| !it.leader.ready).peekable();
         groups.peek().is_some() && groups.all(|group| group.newly_unready_until > Some(now))
     }
 
-    /// Returns the delay until a group is no longer newly unready.
+    /// Returns the delay until the time to recover ends for the next group that just became
+    /// unready.
     pub(crate) fn requeue_after(&self, now: Timestamp) -> Option<Duration> {
         until_next(self.0.iter().filter_map(|it| it.newly_unready_until), now)
     }
 
-    /// Counts the idle groups of other revisions than `revision`.
+    /// Counts the unready groups whose revision is not `revision`.
     pub(crate) fn count_old(&self, revision: &str) -> u32 {
         count(self.old(revision))
     }
 
-    /// Iterates over the leaders of the old groups that give way to a group of `revision`. In a
-    /// rollback, every one that stays unready does, because the user has given up on its revision.
-    // Tests:
-    // `rollback_removes_failed_groups_for_a_restored_one_that_has_no_room`, `failed_probe_does_not_let_a_pending_rollback_take_the_last_group`.
+    /// Returns the leaders of the old groups that cannot serve and occupy capacity that a group of
+    /// `revision` needs. If the user rolled back from a group's revision, it is enough that the
+    /// group stays unready.
+    // Tests: `rollback_removes_failed_groups_for_a_restored_one_that_lacks_capacity`,
+    // `failed_probe_does_not_let_a_pending_rollback_take_the_last_group`.
     pub(crate) fn reclaimable(
         &self,
         revision: &str,
         rolled_back: &BTreeSet<&str>,
         now: Timestamp,
     ) -> impl Iterator<Item = &Pod> {
-        let stays_down = move |it: &Entry| {
+        let stays_down = move |it: &RetirementCandidate| {
             rolled_back.contains(it.leader.meta.label(label::REVISION))
                 && it.newly_unready_until <= Some(now)
         };
         self.old(revision)
-            .filter(move |it| it.is_in_the_way && (it.is_down_for_good || stays_down(it)))
+            .filter(move |it| {
+                it.occupies_needed_capacity && (it.is_down_for_good || stays_down(it))
+            })
             .map(|group| &*group.leader)
     }
 
-    fn old(&self, revision: &str) -> impl Iterator<Item = &Entry> {
+    fn old(&self, revision: &str) -> impl Iterator<Item = &RetirementCandidate> {
         let groups = self.0.iter();
         groups.filter(move |group| group.leader.meta.label(label::REVISION) != revision)
     }

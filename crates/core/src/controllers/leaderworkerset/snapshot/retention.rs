@@ -17,7 +17,8 @@ pub struct Retention {
 }
 
 impl Retention {
-    /// Returns `None` for a child whose DisaggregatedSet is terminating or not cached.
+    /// Returns the claim retention policy for `lws`. Returns `None` if its parent DisaggregatedSet
+    /// is terminating or not cached.
     pub(crate) fn observe(lws: &Lws, cache: &Cache) -> Option<Self> {
         let policy = RetentionPolicy::new(&lws.spec);
         if lws

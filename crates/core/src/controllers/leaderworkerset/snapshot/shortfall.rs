@@ -11,9 +11,9 @@ use crate::status::conditions::{REPLICA_FAILURE, UPDATE_IN_PROGRESS, find_true};
 /// The pods that a LeaderWorkerSet (LWS) lacks.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Shortfall {
-    /// The LWS or its DisaggregatedSet is in a rollout, which frees capacity step by step.
+    /// Whether the LWS or its DisaggregatedSet is in a rollout.
     pub(crate) is_rolling: bool,
-    /// See [`Cache::lacks_leaders`].
+    /// Whether the leader StatefulSet or Deployment has yet to create a leader.
     pub(crate) lacks_leaders: bool,
     /// The leaders that lack a worker, each with its StatefulSet. Finding them visits every pod, so
     /// this is empty unless the status reports a failure.

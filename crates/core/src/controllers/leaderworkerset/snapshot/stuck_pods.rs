@@ -1,4 +1,4 @@
-//! The pods that are or will become [stuck](Cache::stuck_at), and the condition that names them.
+//! Finds the pods that are [stuck](Cache::stuck_at) terminating, and reports them in `PodsStuck`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,21 +9,20 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::names::label;
 
 use crate::cache::Cache;
+use crate::controllers::leaderworkerset::steps::report_problem;
 use crate::model::{Lws, ObjectKey, Pod};
 use crate::plan::events::{Action, Event};
-use crate::status::conditions::{
-    ConditionDetail, PODS_STUCK, REPLACEMENT_BLOCKED, announce, set_or_remove,
-};
+use crate::status::conditions::{ConditionDetail, PODS_STUCK, REPLACEMENT_BLOCKED};
 
-/// The terminating pods of a LeaderWorkerSet that are stuck unless they go in time, by name.
+/// The terminating pods of a LeaderWorkerSet, each with the time from which it counts as stuck.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct StuckPods(Vec<Entry>);
+pub struct StuckPods(Vec<TerminatingPod>);
 
 #[derive(Clone, Debug, PartialEq)]
-struct Entry {
+struct TerminatingPod {
     pod: Arc<Pod>,
     stuck_at: Timestamp,
-    /// The time from which the condition names the pod.
+    /// The time from which `PodsStuck` reports the pod, or `None` if it never does.
     reported_at: Option<Timestamp>,
 }
 
@@ -43,10 +42,12 @@ impl StuckPods {
                 continue;
             };
             let reported_at = if cache.lost_node_of(pod).is_some() || pod.awaits_only_dependents() {
-                // The cause is a node, which `NodeLost` names, or a worker.
+                // Do not report the pod: `NodeLost` already names its node, or it is a leader that
+                // only waits for its workers.
                 None
             } else if pod.is_held_by_finalizer() {
-                // A queue keeps each pod until its whole group has ended, which is no fault.
+                // A queueing system may hold each pod with a finalizer until the whole group has
+                // exited. So report the pod only once the whole group is overdue.
                 group_ends
                     .get(pod.meta.label(label::GROUP_INDEX))
                     .copied()
@@ -54,7 +55,7 @@ impl StuckPods {
             } else {
                 Some(stuck_at)
             };
-            entries.push(Entry {
+            entries.push(TerminatingPod {
                 pod: pod.clone(),
                 stuck_at,
                 reported_at,
@@ -63,13 +64,13 @@ impl StuckPods {
         Self(entries)
     }
 
-    /// Returns the pods that are stuck at `now`.
+    /// Returns the pods that are stuck terminating at `now`.
     pub fn at(&self, now: Timestamp) -> BTreeSet<&ObjectKey> {
         let stuck = self.0.iter().filter(|it| it.stuck_at <= now);
         stuck.map(|it| it.pod.key()).collect()
     }
 
-    /// Returns the time until the next pod is stuck or reported.
+    /// Returns the time until the next pod counts as stuck, or must be reported in `PodsStuck`.
     pub(crate) fn requeue_after(&self, now: Timestamp) -> Option<Duration> {
         let times = self
             .0
@@ -86,23 +87,12 @@ impl StuckPods {
         conditions: &mut Vec<Condition>,
         now: Timestamp,
     ) -> Option<Event> {
-        let generation = lws.meta.generation;
-        let Some(detail) = self.detail(lws, now) else {
-            set_or_remove(conditions, PODS_STUCK, None, generation, now);
-            return None;
-        };
-        if !announce(conditions, PODS_STUCK, true, &detail, generation, now) {
-            return None;
-        }
-        Some(Event::warning(
-            lws,
-            "PodsStuck",
-            Action::Update,
-            detail.message,
-        ))
+        let detail = self.detail(lws, now);
+        report_problem(lws, PODS_STUCK, Action::Update, detail, conditions, now)
     }
 
-    /// Describes one pod. A pod whose name is needed comes first.
+    /// Describes one stuck pod for the condition. Prefers a pod whose replacement needs the same
+    /// name.
     fn detail(&self, lws: &Lws, now: Timestamp) -> Option<ConditionDetail> {
         let pod = self
             .0
@@ -118,8 +108,9 @@ impl StuckPods {
     }
 }
 
-/// Returns when the pod would be overdue with its whole grace period. The API server takes that
-/// period off the deadline once the kubelet has confirmed the exit.
+/// Returns when the pod's termination would be overdue with its full grace period. The API server
+/// shortens `deletionTimestamp` by that period once the containers have exited, so this adds it
+/// back.
 fn originally_overdue_at(pod: &Pod) -> Option<Timestamp> {
     if pod.awaits_only_finalizers {
         return pod.overdue_at()?.checked_add(pod.grace_period()).ok();

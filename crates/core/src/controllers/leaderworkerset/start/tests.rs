@@ -2,7 +2,7 @@
 //!
 //! | Word | Group |
 //! |---|---|
-//! | `O` | Old, with all its nodes |
+//! | `O` | Old, and scheduled |
 //! | `o` | Old, and gated |
 //! | `T` | Old, and its leader is terminating |
 //! | `_` | Old, and its leader has yet to be recreated |
@@ -12,8 +12,8 @@
 //! | `bbu` | New, with one letter for each existing pod, leader first |
 //!
 //! A pod is bound (`b`), unschedulable (`u`), preempting (`p`), lacks a volume (`v`), is kept from
-//! free room by pod affinity (`a`), anti-affinity (`x`) or topology spread (`t`), waits for a queue
-//! (`q`), or is untried by the scheduler (`s`).
+//! free nodes by pod affinity (`a`), anti-affinity (`x`) or topology spread (`t`), waits for a
+//! queue (`q`), or has not been seen by the scheduler (`s`).
 
 mod order;
 mod reasons;

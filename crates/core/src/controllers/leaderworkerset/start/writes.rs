@@ -1,4 +1,4 @@
-//! Removes the gates of the leaders that start, and reports why the others wait.
+//! Removes the scheduling gates of the leaders that may start, and reports why other leaders wait.
 
 use std::time::Duration;
 
@@ -17,11 +17,11 @@ use crate::plan::{OnError, Plan, Step};
 use crate::resources::affinity::colocation_topology;
 use crate::status::conditions::has_been_available;
 
-/// A leader's wait is reported from this age on, and checked again at this interval. Shorter waits
-/// are routine, and not worth a request.
+/// How old a gated leader must be before an event reports its wait, and the interval between
+/// checks. Shorter waits are routine, and not worth a request.
 const NOTICEABLE_WAIT: Duration = Duration::from_secs(5);
 
-/// Appends the writes and events for `starts`.
+/// Adds the gate removals for `starts` to the plan, and the events for leaders that wait.
 pub(crate) fn emit(snapshot: &LwsSnapshot, starts: &Starts<'_>, plan: &mut Plan, now: Timestamp) {
     let lws = &*snapshot.lws;
     let starting = starting(starts);
@@ -33,8 +33,8 @@ pub(crate) fn emit(snapshot: &LwsSnapshot, starts: &Starts<'_>, plan: &mut Plan,
             .push(admit(lws, leader, now).on_error(OnError::Continue));
     }
     let waiting = starts.iter().filter_map(|(leader, start)| match start {
-        // The next batch follows within a second. An event would add a request for nearly every
-        // group of a large set.
+        // Emit no event for a leader that only waits for the next batch, which follows within a
+        // second. A large set would otherwise get one for nearly every group.
         Start::Now | Start::Wait(WaitReason::BatchLimit) => None,
         Start::Wait(reason) => Some((leader, reason)),
     });
@@ -57,7 +57,7 @@ fn admit(lws: &Lws, leader: &Pod, now: Timestamp) -> Step {
         _ => colocation_topology(lws, leader),
     };
     let step = remove_gate(leader, topology.as_deref(), avoided);
-    // The first leaders of a set replace nothing.
+    // Emit no event for the first leaders of a new set, because they replace nothing.
     if !has_been_available(&lws.status.conditions) && !has_waited(leader, now) {
         return step;
     }
@@ -66,16 +66,17 @@ fn admit(lws: &Lws, leader: &Pod, now: Timestamp) -> Step {
     step.event_on_success(event.related(leader))
 }
 
-/// Returns whether a leader counts against a ResourceQuota that the groups ahead of it need.
+/// Returns whether a gated leader should be deleted, because it uses quota that other groups need.
 ///
-/// A leader that was restored from a backup can have adopted running workers, which would be
-/// deleted with it.
+/// A leader that has a worker StatefulSet is kept, because its workers would be deleted with it.
+/// That can happen after a restore from a backup.
 // Test: `leader_is_deleted_for_quota_only_if_it_is_ours_unchanged_and_without_workers`.
 fn wastes_quota(snapshot: &LwsSnapshot, leader: &Pod, reason: &WaitReason, now: Timestamp) -> bool {
     let mut stateful_sets = snapshot.stateful_sets.values();
     let is_needed = match reason {
         WaitReason::Order(_) => snapshot.gates.is_quota_needed,
-        // A leader of another revision would not be denied, and so return at once.
+        // Delete only a leader whose recreation the webhook denies: one with the revision of a
+        // reclaimed group. Any other leader would be recreated at once.
         WaitReason::Reclaimed => {
             let mut reclaimed = reclaims::in_round(&snapshot.lws, now);
             snapshot.gates.has_reclaimed_quota

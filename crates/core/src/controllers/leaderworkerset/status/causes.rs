@@ -1,4 +1,4 @@
-//! Selects the pods whose [`Cause`] the status reports.
+//! Selects the unready pods that the status names, each with its [`Cause`].
 
 use std::time::Duration;
 
@@ -8,10 +8,10 @@ use lws_api::names::label;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::model::{Cause, Lws, Pod};
 
-/// Every new pod waits briefly for its gates and claims, and a leader for its workers. These waits
-/// are reported only for an older pod, so that an ordinary start causes no additional write.
+/// How old a pod must be before the status reports that it waits for gates, claims or workers.
+/// Every new pod waits briefly, which should cause no status write.
 const ORDINARY_WAIT: SignedDuration = SignedDuration::from_secs(10);
-/// The time on its node after which a pod without a sandbox is reported. The pull of a large image
+/// How long a scheduled pod must lack a sandbox before the status reports it. Pulling a large image
 /// looks the same, and takes minutes.
 const SANDBOX_WAIT: SignedDuration = SignedDuration::from_mins(10);
 
@@ -19,30 +19,31 @@ const SANDBOX_WAIT: SignedDuration = SignedDuration::from_mins(10);
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct PodCause {
     pub cause: Cause,
-    /// See [`Cause::describe`].
+    /// The description of the cause for the user.
     pub message: String,
-    /// See [`is_outdated`].
+    /// Whether the pod has an old revision, and a rollout is going to replace it.
     pub is_outdated: bool,
 }
 
-/// The pod that the status names for each stage of a start.
+/// One example pod for each stage at which a pod's startup can be blocked.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Causes {
     /// A pod that gets no node.
     pub scheduling: Option<PodCause>,
-    /// A pod that [lacks its claim](Pod::lacks_claim).
+    /// A pod whose ResourceClaim [has not been created](Pod::lacks_claim).
     pub claim: Option<PodCause>,
     /// A pod with a container that does not run.
     pub container: Option<PodCause>,
-    /// A pod that waits for the gate of another program, its sandbox or an init container.
+    /// A pod that waits for another controller's scheduling gate, for its sandbox or for an init
+    /// container.
     pub wait: Option<PodCause>,
     /// A leader that waits for its workers.
     pub readiness: Option<PodCause>,
 }
 
 impl Causes {
-    /// Finds the first pod of each stage. Those of the revision `revision_key` come first, and in a
-    /// gang the one for which the scheduler has tried the nodes.
+    /// Picks one blocked pod for each startup stage. Prefers pods of the revision `revision_key`,
+    /// and within a gang, the pod whose scheduler message is about nodes.
     pub fn find(snapshot: &LwsSnapshot, revision_key: &str, now: Timestamp) -> Self {
         let pending = snapshot.pending.iter().flat_map(|it| it.members().pods());
         let blocked = snapshot.blocked_pods.iter().map(|pod| &**pod);

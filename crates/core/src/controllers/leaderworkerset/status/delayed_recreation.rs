@@ -1,4 +1,5 @@
-//! Reports the groups that wait in a queue to be recreated for a deadline of `failurePolicy`.
+//! Reports the groups that exceeded a deadline of `failurePolicy`, and wait to be recreated one
+//! after another.
 
 use std::sync::Arc;
 

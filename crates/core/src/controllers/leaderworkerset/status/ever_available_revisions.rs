@@ -1,7 +1,8 @@
-//! Derives `status.everAvailableRevisions`: the revisions that
-//! [have worked](crate::model::Lws::was_ever_available).
+//! Derives `status.everAvailableRevisions`: the revisions that [have had an available
+//! group](crate::model::Lws::was_ever_available).
 //!
-//! The list is stored, because the only group of a set may be the one that a bad node keeps down.
+//! The list is stored, because the current pods cannot tell. For example, a bad node may keep the
+//! only group of a set down.
 
 use std::collections::BTreeSet;
 
@@ -12,9 +13,9 @@ use lws_api::names::label;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::model::Pod;
 
-/// Returns the keys of the revisions that have an available group, and then of those that had one.
-/// `current` is the revision of the spec, which is left out if it
-/// [has to become available again](must_become_available_again).
+/// Returns the next `status.everAvailableRevisions`: first the revisions with an available group,
+/// then those that had one earlier. `current`, the revision of the spec, is dropped if
+/// [`must_become_available_again`] says so.
 pub(super) fn list(snapshot: &LwsSnapshot, current: &str, now: Timestamp) -> Vec<String> {
     let lws = &snapshot.lws;
     let available: BTreeSet<&str> = snapshot
@@ -39,11 +40,11 @@ pub(super) fn list(snapshot: &LwsSnapshot, current: &str, now: Timestamp) -> Vec
         .collect()
 }
 
-/// Returns whether the revision of the spec, which has no available group, counts as a new one.
+/// Returns whether to drop the spec's revision from `status.everAvailableRevisions`, given that it
+/// has no available group now.
 ///
-/// The image of an earlier revision may have been deleted since its groups were available. So that
-/// revision loses its priority if it is failing, or if a rollback to it begins while all groups
-/// serve.
+/// The image of an earlier revision may have been deleted since its groups were available. So drop
+/// the revision if it is failing, or if a rollback to it begins while all groups serve.
 // Test: `earlier_revision_counts_as_new_if_it_fails_or_replaces_one_that_serves`.
 fn must_become_available_again(
     snapshot: &LwsSnapshot,
@@ -51,7 +52,8 @@ fn must_become_available_again(
     available: &BTreeSet<&str>,
 ) -> bool {
     let lws = &snapshot.lws;
-    // No other revision has been available since, so none deserves the priority.
+    // Keep the revision if it is the most recently available one, because no other revision is a
+    // better fallback.
     if lws
         .status
         .ever_available_revisions
@@ -60,10 +62,10 @@ fn must_become_available_again(
     {
         return false;
     }
-    let replaces_sound_revision = snapshot.rollback(current).is_rollback
+    let replaces_healthy_revision = snapshot.rollback(current).is_rollback
         && lws.status.ready_replicas >= lws.spec.replicas()
         && available.iter().any(|other| !lws.is_failing(other));
-    lws.is_failing(current) || replaces_sound_revision
+    lws.is_failing(current) || replaces_healthy_revision
 }
 
 fn is_available_group(snapshot: &LwsSnapshot, leader: &Pod, now: Timestamp) -> bool {
@@ -91,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn revision_works_from_its_first_available_group_on() {
+    fn revision_is_listed_from_its_first_available_group_on() {
         let mut snapshot = avoiding(&["a"]);
         add_group(&mut snapshot, 0, "b", true);
         add_group(&mut snapshot, 1, "c", false);

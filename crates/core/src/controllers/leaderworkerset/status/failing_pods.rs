@@ -10,12 +10,12 @@ use lws_api::names::label;
 
 use super::summary::StatusSummary;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
+use crate::controllers::leaderworkerset::steps::report_problem;
 use crate::model::state::recent_failures::describe;
 use crate::model::{EVICTED, Lws, is_voluntary_disruption};
 use crate::plan::events::{Action, Event, GROUP_FAILED};
 use crate::status::conditions::{
-    ConditionDetail, PODS_FAILING, RESTART_TO_REPLACE, SURGE_EVICTION, announce, availability,
-    find, set_or_remove,
+    ConditionDetail, PODS_FAILING, RESTART_TO_REPLACE, SURGE_EVICTION, availability, find,
 };
 use crate::status::state::SetState;
 
@@ -43,35 +43,25 @@ pub(super) fn report(
     };
     let failing = failing_revision(snapshot, summary, revision_key, &status.failing_revisions);
     let detail = match (detail, failing) {
-        // A first revision has none to return to.
+        // Add the advice to fix or undo the revision only if there is an earlier revision to return
+        // to.
         (Some(cause), Some((_, remedy))) if lws.was_role_ever_available() => {
             let message = format!("{}. {remedy}", cause.message.trim_end_matches('.'));
             Some(ConditionDetail::new(&cause.reason, message))
         }
-        // The pods that showed the fault have given way.
+        // The failing pods have been deleted, so report the failure that is stored in the status.
         (None, Some((stored, remedy))) => {
             let message = format!("{remedy}. {}", stored.message);
             Some(ConditionDetail::new(&stored.reason, message))
         }
         (cause, _) => cause,
     };
-    let generation = lws.meta.generation;
-    let Some(detail) = detail else {
-        set_or_remove(conditions, PODS_FAILING, None, generation, now);
-        return None;
-    };
-    if !announce(conditions, PODS_FAILING, true, &detail, generation, now) {
-        return None;
-    }
-    Some(Event::warning(
-        lws,
-        PODS_FAILING,
-        Action::Wait,
-        detail.message,
-    ))
+    report_problem(lws, PODS_FAILING, Action::Wait, detail, conditions, now)
 }
 
-/// Returns a new revision that gives way, or an old one that is not replaced, with the remedy.
+/// Returns the failing revision to report, with advice for the user. That is either a new revision
+/// whose groups lws may delete, or an old revision whose failed groups keep restarting instead of
+/// being updated.
 fn failing_revision<'a>(
     snapshot: &LwsSnapshot,
     summary: &StatusSummary,
@@ -99,14 +89,14 @@ fn failing_revision<'a>(
     Some((old, RESTART_TO_REPLACE.to_owned()))
 }
 
-/// Describes a *crash loop*: groups of the current revision have failed by themselves several times
-/// since the set was last available, and since a group that is ready now became so.
+/// Describes a *crash loop*: groups of the current revision have crashed at least twice since the
+/// set was last available and since a group last became ready.
 ///
 /// A group is recreated after its first crash, so its pods never show `CrashLoopBackOff`.
 ///
-/// An Ordinal spare stays for as long as a desired group crashes. A ready spare is therefore left
-/// out, and while it keeps the set available, crashes count from the start of the move.
-// Test: `ordinal_spare_does_not_hide_the_crashes_of_a_desired_group`.
+/// A ready Ordinal surge group can keep the set available while a desired group crashes. So ignore
+/// that surge group, and count crashes from the start of the surge eviction.
+// Test: `ordinal_surge_group_does_not_hide_the_crashes_of_a_desired_group`.
 fn crash_loop(
     snapshot: &LwsSnapshot,
     summary: &StatusSummary,
@@ -126,8 +116,8 @@ fn crash_loop(
         .leaders
         .iter()
         .partition(|leader| snapshot.is_group_ready(leader));
-    // A group that was pending can take the nodes of one that crashed. The replacement then waits
-    // for nodes, and no group is left that could be crashing.
+    // Report no crash loop if all unready groups wait for nodes, because none of them can be
+    // crashing. That happens when a pending group takes the nodes of a crashed one.
     let pending = snapshot.pending.len();
     if pending > 0 && unready.len() <= pending && !snapshot.shortfall.lacks_leaders {
         return None;
@@ -158,7 +148,8 @@ fn crash_loop(
     Some(ConditionDetail::new(SetState::CrashLoop.into(), message))
 }
 
-/// Returns whether the pod was taken away, so that its replacement is not expected to fail too.
+/// Returns whether the failure had an external cause, such as a deletion, preemption or lost node.
+/// The replacement is then not expected to fail too.
 fn is_disruption(failure: &RecentFailure) -> bool {
     let reason = failure.reason.as_str();
     // These include `Deleted`, `DeletionByTaintManager` and `TerminationByKubelet`.
@@ -174,7 +165,7 @@ pub(super) fn new_failure_events(lws: &Lws, failures: &[RecentFailure]) -> Vec<E
         if lws.status.recent_failures.contains(failure) {
             continue;
         }
-        // An eviction is someone's decision, and no fault, so it gets no warning.
+        // An eviction is intentional, so report it as a normal event instead of a warning.
         if failure.reason == EVICTED {
             let (group, pod) = (&failure.group, &failure.pod);
             let note =

@@ -30,10 +30,10 @@ use crate::status::conditions::{
 };
 use crate::status::state::SetFacts;
 
-/// Adds failed writes and exhausted groups to `summary`.
+/// Adds failed writes, and groups that exceeded their restart limit, to `summary`.
 ///
-/// The counts alone cannot tell a set that is starting from one that never will. The conditions
-/// that follow from the result do:
+/// Replica counts alone cannot distinguish a set that is starting from one that never will. The
+/// resulting conditions do:
 ///
 /// | Observation | Conditions that are True |
 /// |---|---|
@@ -51,7 +51,8 @@ pub(super) fn diagnose(
 ) {
     summary.awaited = awaited_groups(snapshot, revision_key);
     let other_failure = snapshot.create_failure.as_ref();
-    // A write of this reconcile is more recent than the event of another controller.
+    // Prefer a failed write of this reconcile, which is more recent than another controller's
+    // `FailedCreate` event.
     summary.failure = match reported_write {
         Some(ReportedWrite { write, .. }) => {
             let message = format!("{}: {}", write.event.note, write.error);
@@ -65,7 +66,8 @@ pub(super) fn diagnose(
         .iter()
         .any(|write| write.denial.is_some_and(ApiDenial::exceeds_quota))
         || other_failure.is_some_and(|failure| failure.denial.exceeds_quota());
-    // Without their Service, ready pods cannot resolve each other.
+    // Do not report `Available` while the Service is missing, because the pods cannot resolve each
+    // other.
     let lacks_service = failed_writes
         .iter()
         .any(|write| write.id.purpose == Purpose::SharedService)
@@ -75,7 +77,8 @@ pub(super) fn diagnose(
             *condition = PROGRESSING;
         }
     }
-    // A rejected template is the more urgent cause, and an exhausted surge group is none.
+    // Report a group that exceeded its restart limit as `Stalled`, unless a rejected template
+    // already is the reason or the set is available without that group.
     if summary.stalled.is_none() && summary.is_degraded && !summary.conditions.contains(&AVAILABLE)
     {
         summary.stalled = exhausted(snapshot, revision_key, summary.desired);
@@ -87,14 +90,14 @@ fn missing_claim(summary: &StatusSummary) -> Option<ConditionDetail> {
     Some(ConditionDetail::new(CLAIM_MISSING, &pod.message))
 }
 
-/// Describes a ComputeDomain that keeps a leader gated until someone acts.
+/// Describes a ComputeDomain problem that keeps a leader from starting until the user fixes it.
 fn blocking_domain(snapshot: &LwsSnapshot) -> Option<ConditionDetail> {
     let mut domains = snapshot.awaited_domains.values();
     domains.find_map(|domain| Some(ConditionDetail::new(domain.problem()?, domain.to_string())))
 }
 
-/// Lists the groups that are not ready, if an old group has yet to be replaced or the set has been
-/// available. In a new set, no group is expected to be ready yet.
+/// Lists the leaders of the unready groups, for the status message. Empty for a new set, in which
+/// no group is expected to be ready yet.
 ///
 /// Old groups come first, because an updated group may only be loading.
 fn awaited_groups(snapshot: &LwsSnapshot, revision_key: &str) -> Vec<Arc<str>> {
@@ -113,14 +116,15 @@ fn awaited_groups(snapshot: &LwsSnapshot, revision_key: &str) -> Vec<Arc<str>> {
         .collect()
 }
 
-/// Returns the facts from which the state of a set with this `status` follows.
+/// Collects the facts from which `status.state` is derived.
 pub(super) fn facts<'a>(
     snapshot: &LwsSnapshot,
     summary: &'a StatusSummary,
     status: &LeaderWorkerSetStatus,
 ) -> SetFacts<'a> {
     let conditions = &status.conditions;
-    // `UpdateInProgress` ends when the last old group is gone, and not when its successor is ready.
+    // `UpdateInProgress` ends when the last old group is gone, before its replacement is ready.
+    // Keep reporting a rollout until the set is available again.
     let awaits_last_group = match (find(conditions, UPDATING.kind), availability(conditions)) {
         (Some(updated), Some(unavailable)) => {
             updated.last_transition_time > unavailable.last_transition_time
@@ -146,9 +150,10 @@ pub(super) fn facts<'a>(
 }
 
 /// Returns whether the set is a child of a DisaggregatedSet that is starting its first groups: none
-/// has failed, and none is from the time when the child was available.
+/// has failed, and all were created after `Available` last changed.
 ///
-/// A rollout creates each child without replicas, so the child is available before it has served.
+/// `Available` alone cannot tell, because a child is created with 0 replicas and is thus available
+/// before it has served.
 fn is_new_child(snapshot: &LwsSnapshot, status: &LeaderWorkerSetStatus) -> bool {
     let changed_at = availability(&status.conditions).map(|it| it.last_transition_time.0);
     let is_new = |leader: &Arc<Pod>| leader.meta.creation_timestamp >= changed_at;
@@ -159,9 +164,9 @@ fn is_new_child(snapshot: &LwsSnapshot, status: &LeaderWorkerSetStatus) -> bool 
 
 /// Selects the failed write for the `ReplicaFailure` condition.
 ///
-/// A write that keeps failing keeps its first error. A status write triggers a reconcile, so an
-/// error that differs on every attempt, for example by a request ID, would otherwise bypass the
-/// backoff. A manager that takes over reports the error that it sees first.
+/// If the same write keeps failing, its first error is kept. Errors can differ on every attempt,
+/// for example by a request ID. Each new message would cause a status write and another reconcile,
+/// bypassing the backoff.
 pub(super) fn write_to_report(
     snapshot: &LwsSnapshot,
     failed_writes: &[FailedWrite],
@@ -182,7 +187,8 @@ pub(super) fn write_to_report(
     })
 }
 
-/// Finds an exhausted group that neither a rollout nor a scale-down will remove.
+/// Describes a group that exceeded its restart limit, and that neither a rollout nor a scale-down
+/// will remove.
 fn exhausted(snapshot: &LwsSnapshot, revision_key: &str, desired: u32) -> Option<ConditionDetail> {
     let serves = |it: &Pod| snapshot.group(it).health(it.ready).is_serving();
     let lacks_groups = count(snapshot.leaders.iter().filter(|it| serves(it))) < desired;
@@ -190,7 +196,7 @@ fn exhausted(snapshot: &LwsSnapshot, revision_key: &str, desired: u32) -> Option
         if !leader.is_exhausted() || is_outdated(&snapshot.lws, leader, revision_key) {
             return false;
         }
-        // A scale-down removes a group that the set does not need.
+        // Ignore a group that the set does not need, because a scale-down will remove it.
         if leader.is_hash() {
             return lacks_groups;
         }
@@ -216,8 +222,8 @@ pub(super) fn set_conditions(
     generation: i64,
     now: Timestamp,
 ) {
-    // A DisaggregatedSet makes room only once this condition is a minute old, so one with the time
-    // of a wrong clock starts anew.
+    // Reset `QuotaExceeded` if its transition time comes from a wrong clock. A DisaggregatedSet
+    // releases capacity only once this condition is a minute old.
     conditions.retain(|it| {
         it.type_ != QUOTA_EXCEEDED || !clock::is_implausible(it.last_transition_time.0, now)
     });
@@ -248,7 +254,8 @@ pub(super) fn set_conditions(
 
 /// Returns the detail of `Reconciling`, or `None` if the set is stalled or available.
 fn reconciling(summary: &StatusSummary) -> Option<ConditionDetail> {
-    // `Available` honors the partition, so a canary is complete once its groups are ready.
+    // `Available` respects the partition, so a canary rollout stops being `Reconciling` once its
+    // groups are ready.
     if summary.stalled.is_some() || summary.conditions.contains(&AVAILABLE) {
         return None;
     }
@@ -269,7 +276,8 @@ fn reconciling(summary: &StatusSummary) -> Option<ConditionDetail> {
     if is_updating && summary.is_paused {
         return Some(ConditionDetail::new(ROLLOUT_PAUSED, counts));
     }
-    // The wait of a worker also explains that of its leader, and so comes first.
+    // Report a blocked pod before a leader that waits for its workers, because the blocked pod is
+    // the root cause.
     let causes = &summary.causes;
     for (pod, reason) in [
         (&causes.wait, PODS_WAITING),

@@ -21,14 +21,15 @@ pub(super) struct WriteResults<'a> {
     pub failed_writes: Vec<FailedWrite>,
 }
 
-/// The result of writing the leader workload.
+/// The result of writing the leader StatefulSet or Deployment.
 #[derive(Clone, Copy)]
 pub(super) enum WorkloadResult<'a> {
     /// The write was not planned, was skipped or failed. A failed one may still have been stored.
     NoResponse,
     /// The desired object was created or applied.
     Written(&'a Value),
-    /// A create found this object, whose content may differ from the desired one.
+    /// The create failed because this object already exists. Its content may differ from the
+    /// desired object.
     Found(&'a Value),
 }
 
@@ -73,8 +74,8 @@ impl<'a> WriteResults<'a> {
     }
 }
 
-/// Returns the failure of a step that writes a child of `lws`. Gang scheduling and the dry run have
-/// conditions of their own.
+/// Returns the error of a failed write for the `ReplicaFailure` condition. Ignores gang scheduling
+/// and the dry run, which have their own conditions.
 fn replica_failure(lws: &Lws, step: &Step, result: &StepResult) -> Option<FailedWrite> {
     let Some(purpose @ (Purpose::LeaderWorkload | Purpose::SharedService | Purpose::LwsChild)) =
         step.purpose

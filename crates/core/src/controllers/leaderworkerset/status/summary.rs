@@ -1,4 +1,4 @@
-//! The summary of a LeaderWorkerSet's groups, and the conditions that it can ask for.
+//! The summary of a LeaderWorkerSet's groups, and the conditions that follow from it.
 
 use std::sync::Arc;
 
@@ -25,31 +25,33 @@ pub(crate) struct StatusSummary {
     pub updated: i32,
     /// `spec.replicas`.
     pub desired: u32,
-    /// A group has exhausted its restart limit.
+    /// Whether a group has exceeded its restart limit.
     pub is_degraded: bool,
-    /// The user has paused the rollouts of the set.
+    /// Whether the user has paused the rollouts of the set.
     pub is_paused: bool,
-    /// The rollout has not begun, because it waits for a move.
+    /// Whether the rollout has not begun, because it waits until a group that is being evicted has
+    /// been replaced.
     pub awaits_surge_eviction: bool,
     /// Conditions to set, in order; `Degraded` is the last one.
     pub conditions: Vec<DesiredCondition>,
-    /// The rollout is complete, so old revisions can be deleted.
+    /// Whether the rollout is complete, so that old revisions can be deleted.
     pub is_update_done: bool,
-    /// The pods that the conditions name.
+    /// The unready pods to name in condition messages, with their causes.
     pub causes: Causes,
     /// Describes the groups that the scheduler cannot place, surge groups included.
     pub unschedulable: Option<String>,
-    /// The reason that a child cannot be created or updated.
+    /// Why an object of the set cannot be created or updated, for `ReplicaFailure`.
     pub failure: Option<ConditionDetail>,
-    /// A ResourceQuota rejects a pod or another child.
+    /// Whether a ResourceQuota rejects a pod or another object of the set.
     pub exceeds_quota: bool,
-    /// The leaders of the updated groups that are not ready, unless the set is new.
+    /// The leaders of the unready groups, old groups first. Empty for a new set.
     pub awaited: Vec<Arc<str>>,
     /// The reason and message of the `SurgeEviction` condition.
     pub surge_eviction: Option<(&'static str, String)>,
-    /// The set is available only because an Ordinal spare serves in place of a desired group.
+    /// Whether the set is available only because a surge group serves in place of a desired Ordinal
+    /// group.
     pub relies_on_surge_group: bool,
-    /// The eviction of an available group has been refused, and may be retried.
+    /// Whether lws has refused the eviction of an available group, and the client may still retry.
     pub has_waiting_eviction: bool,
     /// The next `status.dryRunFailure`.
     pub dry_run_failure: Option<DryRunFailure>,
@@ -60,9 +62,9 @@ pub(crate) struct StatusSummary {
 }
 
 impl StatusSummary {
-    /// Reports a rollout that waits for a move as incomplete, but without `UpdateInProgress`, which
-    /// would end that move.
-    // Test: `new_template_waits_for_a_move_without_a_deadline`.
+    /// Reports a rollout that waits for a surge eviction as `Progressing`. `UpdateInProgress` is
+    /// not set, because it would cause the eviction's surge group to be removed.
+    // Test: `new_template_waits_for_a_surge_eviction_without_a_deadline`.
     pub fn await_surge_eviction(&mut self) {
         self.awaits_surge_eviction = true;
         self.is_update_done = false;
@@ -70,15 +72,15 @@ impl StatusSummary {
         self.conditions.insert(0, PROGRESSING);
     }
 
-    /// Returns `cause` unless a running rollout replaces its pod. After a user has corrected a
-    /// template, the state is thus that of the new revision.
+    /// Returns `cause`, unless its pod is old and a running rollout is going to replace it. After a
+    /// user has corrected a template, the status thus describes the new revision.
     pub fn current<'a>(&self, cause: Option<&'a PodCause>) -> Option<&'a PodCause> {
         let is_stopped = self.is_paused || self.awaits_surge_eviction || self.stalled.is_some();
         cause.filter(|it| !it.is_outdated || is_stopped)
     }
 
-    /// Returns the detail to report if the rollout has exceeded its progress deadline. It replaces
-    /// the report of unschedulable groups, so it repeats that.
+    /// Returns the reason and message to report if the rollout has exceeded its progress deadline.
+    /// The message includes any unschedulable groups, because it replaces the message about them.
     pub fn missed_deadline(&self, lws: &Lws, now: Timestamp) -> Option<ConditionDetail> {
         let deadline = lws.spec.progress_deadline_seconds;
         let missed = exceeded(self.progress.as_ref(), deadline, now)?;
@@ -90,7 +92,8 @@ impl StatusSummary {
     }
 }
 
-/// The reason of the conditions that report an [exhausted](crate::model::Pod::is_exhausted) group.
+/// The condition reason for a group that [exceeded its restart
+/// limit](crate::model::Pod::is_exhausted).
 pub(crate) const EXHAUSTED: &str = "ReplicaRestartBudgetExceeded";
 const RECOVERY_STOPPED: &str = "Automatic recovery is stopped for one or more replicas";
 

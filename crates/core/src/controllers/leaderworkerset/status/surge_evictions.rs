@@ -1,4 +1,5 @@
-//! Reports the [moves](crate::policies::disruption::surge_evictions) of a LeaderWorkerSet.
+//! Reports the [surge evictions](crate::policies::disruption::surge_evictions) of a
+//! LeaderWorkerSet: evictions that wait until a replacement group is available.
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -10,7 +11,7 @@ use crate::model::numbers::count;
 use crate::model::{Cause, Lws};
 use crate::plan::events::{Action, Event};
 use crate::policies::disruption::surge_evictions::{
-    EvictionCandidate, SurgeEvictionStage, SurgeEvictions,
+    ObservedGroup, SurgeEvictionStage, SurgeEvictions,
 };
 use crate::resources::int32;
 use crate::status::conditions::{ConditionDetail, SURGE_EVICTION, announce, set_or_remove};
@@ -18,11 +19,11 @@ use crate::status::message::with_detail;
 
 const TIMED_OUT: &str = "ReplacementTimedOut";
 
-/// Adds the moves to `summary`.
+/// Adds the state of evictions that wait for a replacement group to `summary`.
 ///
-/// A move is not a fault. While enough groups are available, the set therefore has exactly its
-/// desired counts, which deployment tools, autoscalers and a DisaggregatedSet compare with the
-/// spec.
+/// While enough groups are available, the replica counts are reported as exactly `spec.replicas`,
+/// hiding the surge groups. Deployment tools, autoscalers and a DisaggregatedSet would otherwise
+/// see a mismatch with the spec.
 pub(super) fn summarize(
     summary: StatusSummary,
     snapshot: &LwsSnapshot,
@@ -37,7 +38,8 @@ pub(super) fn summarize(
     let has_enough_available = count(updated) >= summary.desired.max(1)
         && !summary.is_degraded
         && !summary.conditions.contains(&UPDATING);
-    // The counts still include a spare for a while after the workload was scaled down.
+    // The counts include a surge group for a while after the workload was scaled down. Keep
+    // reporting the eviction until they match the spec.
     let is_settled = summary.conditions.contains(&AVAILABLE)
         && [summary.replicas, summary.ready, summary.updated] == [desired; 3];
     let is_finishing = surge_evictions.eviction_surge > 0
@@ -48,15 +50,17 @@ pub(super) fn summarize(
     let has_waiting_eviction = surge_evictions
         .marked(now)
         .any(|it| it.is_available(now) && !it.has_drain_ended);
-    // More nodes are no remedy for a missing claim, which the message names below.
+    // If a pod lacks its ResourceClaim, do not advise adding nodes. The message names the claim
+    // instead.
     let scheduling = summary.causes.scheduling.as_ref();
     let lacks_claim = scheduling.is_some_and(|pod| matches!(pod.cause, Cause::Claim(_)));
     let (reason, mut message) = match oldest {
-        // The missing group uses up a user's own budget, so the eviction can wait for good. Test:
-        // `drain_that_a_pending_index_holds_up_is_reported`.
-        Some((reason, message)) => match describe_stand_in(surge_evictions, now) {
-            Some(stand_in) if has_waiting_eviction && !lacks_claim => {
-                (reason, with_detail(&message, &stand_in))
+        // Also name a desired group that is down. It uses up any PodDisruptionBudget of the user,
+        // so the eviction could wait forever.
+        // Test: `drain_that_a_pending_index_holds_up_is_reported`.
+        Some((reason, message)) => match describe_serving_surge_group(surge_evictions, now) {
+            Some(cause) if has_waiting_eviction && !lacks_claim => {
+                (reason, with_detail(&message, &cause))
             }
             Some(_) | None => (reason, message),
         },
@@ -73,7 +77,8 @@ pub(super) fn summarize(
             ..summary
         };
     }
-    // A Hash group has no index, and any of them can stay.
+    // Count the available groups that are not temporary surge groups. All Hash groups count,
+    // because they have no index (`None` sorts first).
     let staying = surge_evictions
         .available(now)
         .filter(|group| group.index < Some(surge_evictions.desired));
@@ -90,10 +95,11 @@ pub(super) fn summarize(
     }
 }
 
-/// Returns the reason and message for a marked group, or `None` if it has left as planned.
+/// Returns the reason and message for a group whose eviction was requested. Returns `None` if the
+/// drain has ended, or the group is terminating as planned.
 fn describe(
     surge_evictions: &SurgeEvictions,
-    group: &EvictionCandidate,
+    group: &ObservedGroup,
     now: Timestamp,
 ) -> Option<(&'static str, String)> {
     let (name, wait) = (&group.leader.key().name, surge_evictions.wait.as_secs());
@@ -101,7 +107,8 @@ fn describe(
     if group.has_drain_ended && surge_evictions.eviction_surge == 0 {
         return None;
     }
-    // An eviction can follow the end of the wait before a reconcile has reported that.
+    // A terminating group needs no report unless it was evicted without a replacement after the
+    // wait. That eviction can happen before any reconcile has reported the timeout.
     if group.leader.meta.is_terminating()
         && (is_waiting || count(surge_evictions.available(now)) >= surge_evictions.desired)
     {
@@ -136,9 +143,10 @@ fn describe(
     )
 }
 
-/// Describes the wait of a marked group. It names the end as a time, which needs no updates.
-// Test: `drain_without_room_is_reported_with_its_cost`.
-fn describe_wait(surge_evictions: &SurgeEvictions, group: &EvictionCandidate) -> Option<String> {
+/// Describes an eviction that waits for a replacement group. The message gives a fixed end time
+/// instead of a countdown, so it needs no updates.
+// Test: `drain_without_capacity_is_reported_with_its_cost`.
+fn describe_wait(surge_evictions: &SurgeEvictions, group: &ObservedGroup) -> Option<String> {
     let (name, wait) = (&group.leader.key().name, surge_evictions.wait.as_secs());
     let Some(capacity) = surge_evictions.surge_group_lacks() else {
         return Some(format!(
@@ -154,7 +162,8 @@ fn describe_wait(surge_evictions: &SurgeEvictions, group: &EvictionCandidate) ->
         format!("group {name} can be evicted without a replacement from {end:.0}")
     };
     Some(format!(
-        "The spare has no {capacity}, so {cost}. Add {capacity} for one group, or cancel the drain"
+        "The surge group has no {capacity}, so {cost}. Add {capacity} for one group, or cancel the \
+         drain"
     ))
 }
 
@@ -166,11 +175,12 @@ fn is_down(surge_evictions: &SurgeEvictions) -> bool {
             .all(|it| it.available_at.is_none())
 }
 
-/// Describes a move for which no eviction waits.
-// Test: `end_of_a_move_says_what_serves_and_why`.
+/// Describes the last phase of a surge eviction, when no eviction is waiting any more.
+// Test: `end_of_a_surge_eviction_says_what_serves_and_why`.
 fn describe_end(surge_evictions: &SurgeEvictions, now: Timestamp) -> String {
     if is_down(surge_evictions) {
-        // A group that can load is the first to serve again.
+        // Name the group that is likely to serve first: preferably one that is scheduled and has no
+        // stuck pod.
         let next = surge_evictions
             .groups
             .iter()
@@ -180,20 +190,26 @@ fn describe_end(surge_evictions: &SurgeEvictions, now: Timestamp) -> String {
             None => "No group is serving, because none has been created yet".to_owned(),
         };
     }
-    if let Some(message) = describe_stand_in(surge_evictions, now) {
+    if let Some(message) = describe_serving_surge_group(surge_evictions, now) {
         return message;
     }
-    let is_lost =
-        |group: &&EvictionCandidate| group.cannot_return_at.is_some_and(|time| time <= now);
+    let is_lost = |group: &&ObservedGroup| group.cannot_return_at.is_some_and(|time| time <= now);
     match surge_evictions.groups.iter().find(is_lost) {
-        Some(group) => format!("The set needs a spare, because {}", why_down(group, now)),
-        None => "The set is returning to its desired replicas after a move".to_owned(),
+        Some(group) => format!(
+            "The set needs a surge group, because {}",
+            why_down(group, now)
+        ),
+        None => "The set is returning to its desired replicas after an eviction".to_owned(),
     }
 }
 
-/// Says why an Ordinal spare serves in place of a desired group, or returns `None` if none does.
-fn describe_stand_in(surge_evictions: &SurgeEvictions, now: Timestamp) -> Option<String> {
-    let is_surge_group = |group: &EvictionCandidate| group.index >= Some(surge_evictions.desired);
+/// Says why a surge group serves in place of a desired Ordinal group, or returns `None` if none
+/// does.
+fn describe_serving_surge_group(
+    surge_evictions: &SurgeEvictions,
+    now: Timestamp,
+) -> Option<String> {
+    let is_surge_group = |group: &ObservedGroup| group.index >= Some(surge_evictions.desired);
     if !surge_evictions.available(now).any(is_surge_group) {
         return None;
     }
@@ -202,11 +218,14 @@ fn describe_stand_in(surge_evictions: &SurgeEvictions, now: Timestamp) -> Option
         .iter()
         .filter(|it| it.available_at.is_none());
     let group = down.find(|it| !is_surge_group(it))?;
-    Some(format!("A spare serves, because {}", why_down(group, now)))
+    Some(format!(
+        "A surge group serves, because {}",
+        why_down(group, now)
+    ))
 }
 
 /// Says why a group is not serving, with the remedy if it needs one.
-fn why_down(group: &EvictionCandidate, now: Timestamp) -> String {
+fn why_down(group: &ObservedGroup, now: Timestamp) -> String {
     let state = if group.leader.is_exhausted() {
         "has exhausted its restart budget. Run `kubectl lws recover`"
     } else if group.cannot_return_at.is_some_and(|time| time <= now) {

@@ -13,21 +13,23 @@ use crate::resources::requests::CLAIMED_DEVICES;
 
 /// The remedy for a rollout that waits for quota.
 pub(super) const ROLLOUT_WITHOUT_QUOTA: &str =
-    "A rollout without spare quota needs maxUnavailable of at least 1";
+    "A rollout without free quota needs maxUnavailable of at least 1";
 
 /// Returns the message of `GroupUnschedulable`, or `None` if no group is pending. It has three
 /// sentences: the groups and what they occupy, the remedy, and the scheduler's reason for one pod.
 pub(super) fn describe(snapshot: &LwsSnapshot, causes: &Causes) -> Option<String> {
     let (lws, quoted) = (&*snapshot.lws, causes.scheduling.as_ref()?);
     let has_surge = RolloutLimits::from_spec(&lws.spec).is_ok_and(|limits| limits.max_surge > 0);
-    // The spare of a move looks like a surge group, but no limit of a rollout applies to it.
+    // A surge group that was added for an eviction must not get the advice to change `maxSurge`,
+    // which is meant for rollouts.
     let only_surge_evictions =
         !snapshot.surge_evictions.groups.is_empty() && !snapshot.surge_evictions.is_rolling;
-    // A DisaggregatedSet has its own remedy, which considers all roles and slices.
+    // Give no rollout advice for the child of a DisaggregatedSet. The parent gives its own, which
+    // considers all roles and slices.
     let parent = lws.meta.controller_of_kind(Kind::DisaggregatedSet);
     let is_surging =
         has_surge && snapshot.shortfall.is_rolling && !only_surge_evictions && parent.is_none();
-    // More capacity is no remedy for a missing claim.
+    // If a ResourceClaim is missing, report that instead of advising more capacity.
     if matches!(quoted.cause, Cause::Claim(_)) {
         let mut message = quoted.message.clone();
         if is_surging && causes.claim.is_some() {
@@ -38,20 +40,20 @@ pub(super) fn describe(snapshot: &LwsSnapshot, causes: &Causes) -> Option<String
     let pending = snapshot.pending.iter();
     let pending = Vec::from_iter(pending.filter(|it| it.shortage.lacks(Lack::Nodes)));
     let mut message = format!("{} group(s) cannot be scheduled", pending.len());
-    let partial: Vec<_> = pending
+    let partially_scheduled: Vec<_> = pending
         .into_iter()
         .filter(|group| group.members().is_partially_scheduled(lws))
         .collect();
-    if !partial.is_empty() {
+    if !partially_scheduled.is_empty() {
         message.push_str(&format!(
             ", and {} of the groups occupy {} without serving",
-            partial.len(),
-            occupied_resources(lws, &partial),
+            partially_scheduled.len(),
+            occupied_resources(lws, &partially_scheduled),
         ));
     }
     let remedy = if is_surging {
         surge_remedy(lws)
-    } else if partial.is_empty() {
+    } else if partially_scheduled.is_empty() {
         "Add capacity, or check the requests and constraints of their pods"
     } else {
         partially_scheduled_remedy(lws)
@@ -60,10 +62,10 @@ pub(super) fn describe(snapshot: &LwsSnapshot, causes: &Causes) -> Option<String
 }
 
 /// Formats the bound pods and their extended resources, as in `3 pod(s) with 24 nvidia.com/gpu`.
-fn occupied_resources(lws: &Lws, partial: &[&PendingGroup]) -> String {
+fn occupied_resources(lws: &Lws, partially_scheduled: &[&PendingGroup]) -> String {
     let mut requests = DeviceRequests::new(lws);
     let mut resources: BTreeMap<String, u64> = BTreeMap::new();
-    for group in partial {
+    for group in partially_scheduled {
         for (name, amounts) in requests.of(group).into_iter().flatten() {
             let sum = resources.entry(name.clone()).or_default();
             *sum = sum.saturating_add(group.share(*amounts, Pod::is_bound).occupied);
@@ -75,14 +77,14 @@ fn occupied_resources(lws: &Lws, partial: &[&PendingGroup]) -> String {
         .filter(|(_, occupied)| **occupied > 0)
         .map(|(name, occupied)| format!("{occupied} {name}"))
         .collect();
-    let pods: u64 = partial
+    let pods: u64 = partially_scheduled
         .iter()
         .map(|group| group.share([1, 1], Pod::is_bound).occupied)
         .sum();
     if amounts.is_empty() {
-        return format!("room for {pods} pod(s)");
+        return format!("capacity for {pods} pod(s)");
     }
-    format!("room for {pods} pod(s) with {}", amounts.join(", "))
+    format!("capacity for {pods} pod(s) with {}", amounts.join(", "))
 }
 
 fn surge_remedy(lws: &Lws) -> &'static str {
@@ -99,8 +101,8 @@ fn partially_scheduled_remedy(lws: &Lws) -> &'static str {
     if lws.spec.scheduling.is_some() {
         "Add capacity, or schedule each group as one gang"
     } else if lws.spec.scheduling_deadline().is_some() {
-        "They yield after schedulingDeadlineSeconds if that can complete a group; otherwise add \
-         capacity or reduce the replicas"
+        "Their capacity is reclaimed after schedulingDeadlineSeconds if that can complete a group; \
+         otherwise add capacity or reduce the replicas"
     } else {
         "Add capacity, or set capacityPolicy.schedulingDeadlineSeconds if several groups block \
          each other or a group is tied to too small a domain"

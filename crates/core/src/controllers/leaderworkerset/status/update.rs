@@ -19,7 +19,7 @@ pub(crate) struct StatusUpdate {
     pub status: LeaderWorkerSetStatus,
     /// Reason and message of the event about changed conditions.
     pub event: Option<(&'static str, String)>,
-    /// Events about other news, such as a missed deadline or unschedulable groups.
+    /// Further events, such as warnings about a missed deadline or unschedulable groups.
     pub other_events: Vec<Event>,
 }
 
@@ -72,7 +72,7 @@ pub(crate) fn build_status(
         recent_failures: lws.status.recent_failures.clone(),
         reclaims: lws.status.reclaims.clone(),
         conditions,
-        // The caller derives it, once all conditions are set.
+        // The caller derives `state` once all conditions are set.
         state: String::new(),
         rollout_progress: summary.progress.clone(),
         dry_run_failure: summary.dry_run_failure.clone(),
@@ -120,8 +120,8 @@ fn set_condition(
     put(conditions, desired.kind, status, detail, generation, now)
 }
 
-/// Sets `Available` to false, and returns whether it was not. Its reason and message follow from
-/// the state, so they are no news here.
+/// Sets `Available` to false, and returns whether its status changed. A changed reason or message
+/// is ignored, because both are later overwritten from `status.state`.
 fn set_unavailable(conditions: &mut Vec<Condition>, generation: i64, now: Timestamp) -> bool {
     let was_false = find(conditions, NOT_AVAILABLE.kind).is_some_and(|it| it.status == "False");
     set_condition(conditions, NOT_AVAILABLE, generation, now);
@@ -150,8 +150,8 @@ fn set_unschedulable(
     Event::warnings_with_parent(lws, UNSCHEDULABLE, message)
 }
 
-/// Sets the stored conditions that no longer apply to false. They keep their reason, unless it
-/// names a problem that is now over. `Available` gets its reason and message with the state.
+/// Sets `Available`, `Progressing` and `UpdateInProgress` to false if they are stored but not in
+/// `current`. Each keeps its reason, unless that names a problem that is now over.
 fn clear_others(conditions: &mut [Condition], current: &[DesiredCondition], now: Timestamp) {
     for condition in conditions {
         let message = match condition.type_.as_str() {
@@ -172,7 +172,8 @@ fn clear_others(conditions: &mut [Condition], current: &[DesiredCondition], now:
     }
 }
 
-/// Returns the leader selector. A stored one is kept, because autoscalers rely on it.
+/// Returns `status.hpaPodSelector`, which selects the leaders. An existing value is kept, because
+/// autoscalers rely on it.
 fn selector(lws: &Lws) -> String {
     let stored = &lws.status.hpa_pod_selector;
     if stored.is_empty() {

@@ -9,14 +9,15 @@ use crate::plan::metadata_patch::MetadataPatch;
 /// of a revision that serves. Failed groups are recreated as usual.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum StopCause {
-    /// The user has paused it.
+    /// The user has paused the rollout.
     Paused,
-    /// It has missed its progress deadline, and the new revision has not recovered.
+    /// The rollout has missed its progress deadline, and the new revision has not recovered.
     DeadlineExceeded,
 }
 
 impl StopCause {
-    /// Records the cause in the desired leader workload. A pause is recorded on the LWS itself.
+    /// Annotates the desired StatefulSet or Deployment if the deadline was exceeded. A pause needs
+    /// no annotation here, because it is stored on the LWS.
     pub(crate) fn record(self, workload: &mut Value) {
         if self == Self::DeadlineExceeded {
             let patch = MetadataPatch::annotations([state::encode_rollout_stalled()]);

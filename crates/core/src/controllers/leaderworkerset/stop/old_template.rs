@@ -1,9 +1,8 @@
-//! Keeps the old revision of a [stopped](StopCause) rollout through a scale-down to 0.
+//! Keeps the old revision when a [stopped](StopCause) (paused or stalled) rollout is scaled to 0.
 //!
 //! Without replicas, a StatefulSet or Deployment regards its rollout as complete, and would create
-//! all later leaders from its new template. So the rollout is *parked*: the write that removes the
-//! last groups restores the template that served. The leader workload gets the new one again after
-//! it has been scaled up, as if the template had changed during the stop.
+//! all later leaders from the new template. So the write that removes the last groups also restores
+//! the old template. The new template is written again after the next scale-up.
 // Test: `stopped_rollout_keeps_the_old_template_through_0_replicas`.
 
 use jiff::Timestamp;
@@ -14,8 +13,8 @@ use super::cause::StopCause;
 use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::model::Kind;
 
-/// Returns the key of the old revision to keep, and the cause of the stop. Returns `None` unless
-/// the rollout is stopped and has no groups, or is about to have none.
+/// If a paused or stalled rollout is at 0 replicas or being scaled to 0, returns the key of the old
+/// revision to keep and why the rollout is stopped.
 pub(crate) fn decide<'a>(context: &LwsContext<'a>, now: Timestamp) -> Option<(&'a str, StopCause)> {
     let key = revision_to_keep(context).filter(|key| *key != context.revision.key)?;
     let no_groups = NewGroups {
@@ -25,8 +24,8 @@ pub(crate) fn decide<'a>(context: &LwsContext<'a>, now: Timestamp) -> Option<(&'
     Some((key, StopCause::assess(context, no_groups, now)?))
 }
 
-/// Returns the key of the revision that the next scale-up uses, or `None` while the set has and
-/// keeps groups.
+/// Returns the key of the revision from which a scale-up from 0 replicas creates groups. Returns
+/// `None` if the set is neither at 0 replicas nor being scaled to 0.
 fn revision_to_keep<'a>(context: &LwsContext<'a>) -> Option<&'a str> {
     let (snapshot, workload) = (context.snapshot, context.workload.owned()?);
     let stored = workload.meta.label(label::REVISION);
@@ -36,7 +35,8 @@ fn revision_to_keep<'a>(context: &LwsContext<'a>) -> Option<&'a str> {
     if context.limits.desired_replicas == 0 {
         return Some(serving_revision(context).unwrap_or(stored));
     }
-    // A paused Deployment without replicas gives them to the ReplicaSet of its current template.
+    // If no ReplicaSet has been scaled up yet, keep the stored template. A paused Deployment would
+    // give all replicas to the ReplicaSet of whichever template it has.
     let has_replicas = snapshot.replica_sets.values().any(|it| it.replicas > 0);
     if context.kind == Kind::Deployment && !has_replicas {
         return Some(stored);
@@ -44,7 +44,8 @@ fn revision_to_keep<'a>(context: &LwsContext<'a>) -> Option<&'a str> {
     None
 }
 
-/// Picks among the revisions of the leaders: first a ready one, then an old one, then the oldest.
+/// Returns the revision of the leader that most likely serves. Prefers ready leaders, then those of
+/// an old revision, then the oldest.
 fn serving_revision<'a>(context: &LwsContext<'a>) -> Option<&'a str> {
     let leaders = context.snapshot.leaders.iter();
     let leader = leaders

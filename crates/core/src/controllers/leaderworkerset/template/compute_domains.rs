@@ -13,11 +13,11 @@ use crate::model::state::compute_domain;
 use crate::model::{CompactMap, ComputeDomain, Lws, Meta};
 use crate::resources::compute_domain::needs_domain;
 
-/// Returns whether the request for domains is *dormant*: a controller that ignored the annotation
-/// has copied it to the leader workload. It then takes effect only with the next new revision, so
+/// Returns whether the annotation that requests ComputeDomains is *dormant*: it was set under an
+/// earlier controller that ignored it. It then takes effect only with the next new revision, so
 /// that an upgrade restarts no pod.
 ///
-/// This controller writes the annotation together with a revision that records it.
+/// The sign is that the workload has the annotation, but its revision does not record it.
 pub(crate) fn is_dormant(snapshot: &LwsSnapshot, workload: LeaderWorkload<'_>) -> bool {
     let lws = &snapshot.lws.meta;
     let key = workload.meta.label(label::REVISION);
@@ -28,8 +28,8 @@ pub(crate) fn is_dormant(snapshot: &LwsSnapshot, workload: LeaderWorkload<'_>) -
             .is_some_and(|stored| stored.has_compute_domains())
 }
 
-/// Returns the [prefix](compute_domain::prefix) in the leader template of `revision`, or `None` if
-/// its groups get no domains.
+/// Returns the [name prefix](compute_domain::prefix) of the ComputeDomains for the groups of
+/// `revision`, or `None` if they get none.
 pub(crate) fn prefix_of(
     snapshot: &LwsSnapshot,
     workload: Option<LeaderWorkload<'_>>,
@@ -54,9 +54,8 @@ pub(crate) fn prefix_of(
     prefix(&snapshot.lws, running)
 }
 
-/// Returns the prefix for a set that requests domains. The prefix in the annotations of the
-/// `running` leaders is kept: a set that has adopted them has another UID, and a new prefix would
-/// restart them.
+/// Returns the name prefix for the ComputeDomains of `lws`. If the `running` leaders have a prefix,
+/// it is kept. A new prefix depends on the LWS's UID, so it would restart adopted leaders.
 pub(crate) fn prefix(lws: &Lws, running: Option<&CompactMap>) -> Option<String> {
     if let Some(annotations) = running
         && let Some(stored) = compute_domain::prefix(annotations)

@@ -1,8 +1,8 @@
-//! Keeps the fields that the API server derives from other fields in step with their source.
+//! Sets the pod template fields whose defaults depend on other fields, such as `imagePullPolicy`.
 //!
-//! No client owns such a value, so a server-side apply leaves it in the leader workload when its
-//! source changes. The stored template would then depend on the revisions before it. After a
-//! rollback, it would differ from that of the remaining groups, and Kubernetes would restart them.
+//! No client owns a defaulted value, so server-side apply keeps it when the source field changes.
+//! After a rollback, the stored template would then differ from that of the remaining groups, and
+//! Kubernetes would restart them.
 //!
 //! All other defaults of a pod template are constants.
 
@@ -11,8 +11,8 @@ use serde_json::Value;
 use super::list_items::{by_key, key_of};
 use crate::model::json::list_at_mut;
 
-/// The lists of a pod spec whose items can have an image. Each has the pointer from an item to the
-/// object with the image, and the names of that object's fields for the image and its pull policy.
+/// Where a pod spec can have images. Each entry has the path of a list, the path within an item,
+/// the image field and the pull policy field.
 const IMAGES: [(&str, &str, &str, &str); 3] = [
     ("/spec/containers", "", "image", "imagePullPolicy"),
     ("/spec/initContainers", "", "image", "imagePullPolicy"),
@@ -22,11 +22,11 @@ const IMAGES: [(&str, &str, &str, &str); 3] = [
 /// The field for a pod's ServiceAccount and its deprecated alias, in the order of precedence.
 const SERVICE_ACCOUNT: [&str; 2] = ["serviceAccountName", "serviceAccount"];
 
-/// Sets each omitted pull policy of `template` to its default, unless the image has the same
-/// default in the `previous` template.
+/// Sets each omitted pull policy in `template` to its default, if that default differs from the one
+/// in the `previous` template.
 ///
-/// If the default is the same, the stored policy stays, even if another controller has left one
-/// that is not the default, so that a rollback finds it unchanged.
+/// Otherwise the stored policy is left alone, even if it is not the default, so that a rollback
+/// finds it unchanged.
 pub(super) fn default_pull_policies(previous: &Value, template: &mut Value) {
     for (list, holder, image, policy) in IMAGES {
         let default_of = |item: &Value| {
@@ -58,10 +58,10 @@ fn default_pull_policy(image: &str) -> &'static str {
     if is_latest { "Always" } else { "IfNotPresent" }
 }
 
-/// Gives each volume of `template` that has no source the default, an `emptyDir`.
+/// Sets `emptyDir`, the API server's default, on each volume of `template` that has no source.
 ///
-/// If the controller did not own that, it would stay next to the source of a later template, and
-/// the API server would reject the volume for having two.
+/// The controller must own that field. Otherwise it would remain when a later template sets a
+/// source, and the API server would reject the volume for having two.
 pub(super) fn default_volume_sources(template: &mut Value) {
     for volume in list_at_mut(template, "/spec/volumes") {
         if let Some(fields) = volume.as_object_mut()
@@ -72,10 +72,10 @@ pub(super) fn default_volume_sources(template: &mut Value) {
     }
 }
 
-/// Gives the ServiceAccount of `template`, if it has one, under both of its names.
+/// Sets both `serviceAccountName` and the deprecated `serviceAccount`, if `template` has either.
 ///
-/// The API server fills in either from the other. The controller has to own both, or the one that
-/// it does not own would bring a removed ServiceAccount back.
+/// The API server fills in each from the other. The controller must own both, or the unowned field
+/// would bring back a removed ServiceAccount.
 pub(super) fn mirror_service_account(template: &mut Value) {
     let Some(Value::Object(spec)) = template.get_mut("spec") else {
         return;

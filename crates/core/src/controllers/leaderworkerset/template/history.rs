@@ -30,8 +30,8 @@ pub struct LwsHistoryEntry {
     pub revision: Arc<Revision>,
     /// The live spec with the fields that this revision stores.
     pub spec: LeaderWorkerSetSpec,
-    /// The live spec matches this revision. No entry matches while the API server rejects a new
-    /// template, or its rollout waits for a move.
+    /// Whether the live spec matches this revision. No entry matches while a new template is
+    /// rejected, or while its rollout waits for an eviction.
     pub is_current: bool,
     /// Number of groups that run this revision.
     pub groups: usize,
@@ -65,8 +65,8 @@ pub fn entries(
         .filter_map(entry)
         .collect();
     entries.sort_by_key(|entry| entry.revision.number);
-    // A request for ComputeDomains that no revision records is dormant, so it is ignored in the
-    // comparison.
+    // Compare the request for ComputeDomains only if some matching revision agrees with it.
+    // Otherwise the request has not taken effect yet, and is ignored.
     let has_same_domains =
         |entry: &LwsHistoryEntry| entry.revision.has_compute_domains() == is_per_group(&lws.meta);
     if entries
@@ -80,7 +80,8 @@ pub fn entries(
     entries
 }
 
-/// Removes the live settings that admission rejects or warns of with `restartPolicy: None`.
+/// Removes the restart settings that admission would reject or warn about in combination with
+/// `restartPolicy: None`.
 fn remove_restart_settings(spec: &mut LeaderWorkerSetSpec) {
     spec.leader_worker_template.max_group_restarts = None;
     spec.leader_worker_template.restart_backoff = None;
@@ -130,9 +131,9 @@ pub fn undo_patch(lws: &Lws, entry: &LwsHistoryEntry) -> Patch {
         (true, true) | (false, false) => {}
     }
     if spec.placement_policy != lws.spec.placement_policy {
-        // Placement is set by a field or by annotations. Use the same form as the user's manifest,
-        // or applying it again could be denied because the field contradicts the annotations. The
-        // API server drops a field that is null.
+        // Placement can be set by a field or by annotations. Use the form that the live object has.
+        // Otherwise reapplying the user's manifest could be denied, because the field would
+        // contradict the annotations. Setting the field to null removes it.
         let levels = [
             (EXCLUSIVE_TOPOLOGY, spec.group_topology()),
             (SUBGROUP_EXCLUSIVE_TOPOLOGY, spec.subgroup_topology()),
@@ -149,7 +150,8 @@ pub fn undo_patch(lws: &Lws, entry: &LwsHistoryEntry) -> Patch {
     if stored.iter().next().is_none() {
         patch.push(add(["metadata", "annotations"], Map::new()));
     }
-    // The version is copied, because a status write may have changed it since `lws` was read.
+    // Copy the resource version on the server, because a status write may have changed it since
+    // `lws` was read.
     patch.push(PatchOperation::Copy(CopyOperation {
         from: PointerBuf::from_tokens(["metadata", "resourceVersion"]),
         path: PointerBuf::from_tokens(["metadata", "annotations", UNDONE_VERSION]),

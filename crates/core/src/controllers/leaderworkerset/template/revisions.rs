@@ -43,7 +43,7 @@ pub struct NewRevision {
     pub reason: RevisionReason,
 }
 
-/// The ControllerRevision behind a key.
+/// The ControllerRevision for a revision key, which exists or has to be created.
 #[derive(Clone, Debug, PartialEq)]
 pub enum RevisionObject {
     /// A revision in the cache.
@@ -57,7 +57,7 @@ pub enum RevisionObject {
 pub struct CurrentRevision {
     /// The [key](Revision::key) that identifies the revision on workloads and pods.
     pub key: String,
-    /// The leader workload still has another template.
+    /// Whether the leader StatefulSet or Deployment still has a different template.
     pub template_changed: bool,
     /// The existing or planned ControllerRevision.
     pub object: RevisionObject,
@@ -110,10 +110,11 @@ pub fn current(
             object: RevisionObject::Existing(stored.clone()),
         };
     }
-    // A rollback must return to the key that the remaining groups have. That is not the hash of the
-    // spec if their revision was serialized differently.
+    // In a rollback, reuse the key of the matching earlier revision, so that its remaining groups
+    // do not restart. That key differs from the hash of the spec if the revision was serialized
+    // differently.
     //
-    // If the placement has changed, a revision that does not record it cannot be shown to match.
+    // If the placement has changed, skip revisions that do not record their placement.
     let earlier = revisions
         .iter()
         .filter(|revision| revision.meta.is_controlled_by(&lws.meta.uid))
@@ -148,8 +149,8 @@ impl DesiredData {
             })
     }
 
-    /// Finds the revision of the leaders that a deleted workload may have left running. Its key is
-    /// not the hash of the spec if a client has serialized the spec differently since.
+    /// Returns the newest revision that is equivalent to the spec. Leaders of a deleted StatefulSet
+    /// or Deployment may still run with its key, which can differ from the hash of the spec.
     fn newest_equivalent<'a>(
         &self,
         lws: &Lws,
@@ -166,12 +167,12 @@ impl DesiredData {
             .max_by_key(|revision| revision.number)
     }
 
-    /// Chooses a revision when that of the leader workload is not in the cache.
+    /// Chooses a revision when the ControllerRevision of the leader StatefulSet or Deployment is
+    /// missing.
     ///
-    /// It is normally recreated under the same key, so that no pod restarts. But the spec may have
-    /// changed since. One key would then denote two templates, and Kubernetes would replace leaders
-    /// that count as updated. So a regular rollout starts if the workload's pod template differs
-    /// from the spec.
+    /// Normally it is recreated under the same key, so that no pod restarts. If the workload's pod
+    /// template differs from the spec, a regular rollout starts instead, because one key must not
+    /// denote two templates.
     fn replace_missing(
         &self,
         lws: &Lws,
@@ -230,33 +231,32 @@ impl DesiredData {
     }
 }
 
-/// Returns which revisions of the `leaders` a rollout to `revision_key` gives up, and whether it is
-/// a [rollback](model::is_rollback). A restored revision keeps its creation time, unlike its
-/// number.
-///
-/// A rollout waits for unready updated groups before it replaces further old ones, because the new
-/// revision may be broken. After a failed rollout is undone, the old groups are the broken ones.
-/// They would stay for as long as a restored group is unready, and that group may be waiting for
-/// their resources. So the rollout does not wait if only the restored revision has ready groups.
-/// That revision needs at least one ready group: otherwise it may be the broken one, and the old
-/// groups may only be restarting. The exception is a restored group that finds no room to show that
-/// it works.
+/// Returns whether an update to `revision_key` is a [rollback](model::is_rollback), and which
+/// revisions of the `leaders` it rolls back. Revisions are compared by creation time, because a
+/// restored revision gets a new number.
 ///
 /// For example, with revisions A, B and C created in that order, a return to A from leaders of B
-/// and C is a rollback. A return to B beside a leader of A gives up only C.
+/// and C is a rollback. A return to B beside a leader of A rolls back only C.
+///
+/// A normal rollout waits for unready new groups, because the new revision may be faulty. In a
+/// rollback, the old groups are the faulty ones, and may occupy the nodes that restored groups
+/// need. So a rollback does not wait if only the restored revision has ready groups, or if a
+/// restored group lacks capacity.
 pub(crate) fn rollback<'a>(
     lws: &Lws,
     revisions: &[Arc<Revision>],
     leaders: &'a [Arc<Pod>],
     revision_key: &str,
 ) -> Rollback<'a> {
-    // The revisions of StatefulSets have the same key, but are created with each group.
+    // Look only at revisions that the LWS owns. The ControllerRevisions of worker StatefulSets have
+    // the same key, but a later creation time.
     let created = |key: &str| {
         by_key(revisions, &lws.meta.uid, key)?
             .meta
             .creation_timestamp
     };
-    // Each lookup scans the revisions, whose number grows with the groups, so look up a key once.
+    // Deduplicate the keys first, because each lookup scans all revisions, whose number grows with
+    // the groups.
     let mut old: BTreeSet<&str> = leaders
         .iter()
         .filter(|leader| !GroupView::of_leader(leader).is_recreating())
@@ -274,9 +274,10 @@ pub(crate) fn rollback<'a>(
 
 /// The result of [`rollback`].
 pub(crate) struct Rollback<'a> {
-    /// See [`model::is_rollback`].
+    /// Whether old groups exist, and all their revisions are newer than the revision being rolled
+    /// out.
     pub is_rollback: bool,
-    /// The keys of the revisions that [are given up](model::was_rolled_back).
+    /// The keys of the revisions that the user has [rolled back](model::was_rolled_back) from.
     pub rolled_back: BTreeSet<&'a str>,
 }
 

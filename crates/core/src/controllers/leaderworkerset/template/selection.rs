@@ -16,16 +16,17 @@ use crate::controllers::leaderworkerset::stop::cause::StopCause;
 use crate::controllers::leaderworkerset::stop::old_template;
 use crate::status::template_check::Rejection;
 
-/// The template that a reconcile applies, and the reason. If several variants apply, the first
-/// wins.
+/// Which template a reconcile applies, and why. If several variants apply, the first wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TemplateSource {
     /// The previous template, because the spec has a value that this version does not support.
     PreviousBecauseUnsupported,
-    /// The old template of a stopped rollout, so that a scale-up from 0 replicas starts old groups.
+    /// The old template of a paused or stalled rollout, so that a scale-up from 0 replicas starts
+    /// old groups.
     OldAtZeroReplicas(StopCause),
-    /// The template of the [stable revision](crate::policies::capacity::StableRevision), which
-    /// needs a group while the revision of the spec is failing.
+    /// The template of the [stable revision](crate::policies::capacity::StableRevision) (the last
+    /// one that was available), because it needs another group while the spec's revision is
+    /// failing.
     Stable,
     /// The previous template, because the rollout waits until an eviction has its replacement.
     PreviousDuringEviction {
@@ -34,10 +35,10 @@ pub(crate) enum TemplateSource {
     },
     /// The previous template, because the API server rejects that of the spec.
     PreviousBecauseRejected {
-        /// The rejection cannot end without an edit, so the dry run is not repeated.
+        /// Whether only an edit can end the rejection, so that the dry run is not repeated.
         is_permanent: bool,
     },
-    /// The template of the spec. If it is new, a dry run precedes the writes that depend on it.
+    /// The template of the spec. If it is new, it must pass a dry run first.
     Spec,
 }
 
@@ -48,10 +49,11 @@ pub(crate) struct SelectedTemplate {
     reverted: Option<LwsSnapshot>,
 }
 
-/// Selects the template for the spec in `context`. `rejection` is the stored result of its dry run.
+/// Selects the template to apply for the spec in `context`. `rejection` is the stored result of the
+/// spec's dry run.
 ///
-/// An earlier template is skipped if its revision cannot be reproduced, because applying it would
-/// start a rollout of its own.
+/// An earlier template is skipped if it would not produce its original revision key, because
+/// applying it would start another rollout.
 // Test: `first_reason_that_applies_selects_the_template`.
 pub(crate) fn select(
     context: &LwsContext<'_>,
@@ -63,7 +65,7 @@ pub(crate) fn select(
         reverted: None,
     };
     if context.defers_template {
-        // The context already has the revision of the leader workload.
+        // Nothing needs to be reverted, because `context` already has the running revision.
         return unchanged(TemplateSource::PreviousBecauseUnsupported);
     }
     old_at_zero_replicas(context, now)
@@ -79,14 +81,15 @@ impl SelectedTemplate {
         let mut context = LwsContext::new(self.reverted.as_ref()?).ok()?;
         match self.source {
             TemplateSource::OldAtZeroReplicas(cause) => context.kept_stop = Some(cause),
-            // A pause holds back the new template. It must not keep the failing groups in place.
+            // Ignore a pause while the stable template is restored. Otherwise the pause would keep
+            // the failing groups from being replaced.
             TemplateSource::Stable => context.is_paused = false,
             _ => {}
         }
         Some(context)
     }
 
-    /// Returns the selection of `reverted`, unless its context fails the check `is_usable`.
+    /// Selects the earlier template in `reverted`. Returns `None` if its context fails `is_usable`.
     fn reverted_if(
         source: TemplateSource,
         reverted: LwsSnapshot,
@@ -111,13 +114,14 @@ fn old_at_zero_replicas(context: &LwsContext<'_>, now: Timestamp) -> Option<Sele
     )
 }
 
-/// Selects the stable template while its revision needs a group or a spare. That removes the
-/// failing groups, and frees their nodes and indexes. Afterwards the rollout begins again, which
-/// shows whether the fault has ended.
+/// Selects the template of the last available revision, if that revision needs another group while
+/// the new one is failing. That removes the failing groups, and frees their nodes and indexes.
+/// Afterwards the rollout begins again, which shows whether the fault has ended.
 fn stable(context: &LwsContext<'_>, now: Timestamp) -> Option<SelectedTemplate> {
     let snapshot = context.snapshot;
     let stable = snapshot.stable.as_ref()?;
-    // One failed pull must not undo a scale-up, whereas a drain has no time to lose.
+    // For a missing group, wait until the failure has lasted a while, so that one failed image pull
+    // undoes nothing. For an eviction, restore the old template at once.
     let is_needed = (stable.lacks_groups && stable.due_at <= now)
         || snapshot.surge_evictions.needs_surge_group(now);
     let has_ended = stable.ends_at.is_some_and(|time| time <= now);

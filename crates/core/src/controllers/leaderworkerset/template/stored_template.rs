@@ -1,9 +1,9 @@
-//! Decides which pod template a write of the leader workload carries.
+//! Decides which pod template a write of the leader StatefulSet or Deployment contains.
 //!
-//! The stored template can differ from the desired one for good reasons: a mutating webhook has
-//! pinned an image tag to a digest, or Reloader has added a variable. Sending the desired template
-//! again would let the webhook resolve the tag again, and restart every group if it has moved. So a
-//! template is submitted once per revision, and again only to undo an edit by another client.
+//! The stored template can legitimately differ from the desired one, for example if a mutating
+//! webhook pinned an image tag to a digest. Sending the desired template again would make the
+//! webhook resolve the tag again, which could restart every group. So a template is submitted once
+//! per revision, and again only to undo an edit by another client.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -34,18 +34,20 @@ const OWN_PREFIX: &str = "leaderworkerset.sigs.k8s.io/";
 /// The effect that a write of the leader workload is meant to have on its pod template.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TemplateWrite {
-    /// Store the template of another revision, or the first one.
+    /// Store the template of a new revision, or the template of a new workload.
     Replace,
     /// Store the desired template again, because another client has changed its values.
     Revert,
     /// Add what the stored template lacks, and accept what mutating webhooks make of the result.
     Complete,
-    /// Keep the stored template. Our webhook undoes the changes that other webhooks make to it.
+    /// Keep the stored template. If other webhooks change it during this write, the lws webhook
+    /// undoes that.
     Keep,
 }
 
 impl TemplateWrite {
-    /// Decides on `desired`, the pod template for the current revision.
+    /// Decides what the next write does to the stored pod template. `desired` is the template for
+    /// the current revision.
     pub fn decide(context: &LwsContext<'_>, desired: &Value, now: Timestamp) -> Self {
         let Some(workload) = context.workload.owned() else {
             return Self::Replace;
@@ -59,8 +61,8 @@ impl TemplateWrite {
         if context.lws.unsupported.blocks_rollout() {
             return Self::Keep;
         }
-        // A difference that remains after the controller's own write comes from a webhook. It is
-        // accepted, because writing again would cause a loop.
+        // If the templates still differ after the controller's own write, a webhook made the
+        // change. Accept it, because writing again would cause a loop.
         let hashes = TemplateHashes {
             desired: hash(Some(desired)),
             stored: stored_hash(context, workload),
@@ -93,8 +95,8 @@ impl TemplateWrite {
         }
     }
 
-    /// Sets the annotation whose change tells our webhook that the write [restores](Self::restores)
-    /// the template.
+    /// Sets an annotation on `desired` that changes whenever a write [repairs](Self::restores) the
+    /// pod template. The lws webhook then allows the template to change without a new revision.
     pub fn annotate(self, context: &LwsContext<'_>, desired: &mut Value) {
         let Some(workload) = context.workload.owned() else {
             return;
@@ -109,7 +111,8 @@ impl TemplateWrite {
         }
     }
 
-    /// Adapts the template in `desired` to the stored one, so that an apply has this effect.
+    /// Adapts the pod template in `desired` to the stored template, so that a server-side apply has
+    /// the effect that `self` describes.
     pub fn prepare_apply(
         self,
         context: &LwsContext<'_>,
@@ -142,8 +145,9 @@ impl TemplateWrite {
     }
 }
 
-/// Returns the user's leader template in the revision of `workload`. Unlike the stored one, it has
-/// the images from which the API server derived its defaults, before any webhook pinned them.
+/// Returns the leader template as the user wrote it, from the revision of `workload`. It has the
+/// original image tags, from which the API server derived its defaults before any webhook pinned
+/// them.
 fn submitted_template(context: &LwsContext<'_>, workload: LeaderWorkload<'_>) -> Option<Value> {
     let (lws, key) = (context.lws, workload.meta.label(label::REVISION));
     let revision = stored_revisions::by_key(&context.snapshot.revisions, &lws.meta.uid, key)?;
@@ -171,12 +175,12 @@ pub(crate) fn stored_hash(context: &LwsContext<'_>, workload: LeaderWorkload<'_>
     }
 }
 
-/// Returns whether admission denied the last write, possibly because it kept the template.
+/// Returns whether admission denied the last write. If so, the next write lets webhooks mutate the
+/// template, because a new admission policy may require that mutation.
 ///
-/// An admission policy that is newer than the template may deny every write that lacks its
-/// mutation. The mutation is accepted only once per generation of the spec, because a webhook that
-/// changes every write would otherwise cause a loop. A denial for an earlier generation does not
-/// count: the user may have removed its cause.
+/// This happens only once per generation of the spec, because a webhook that changes every write
+/// would cause a loop. A denial for an earlier generation is ignored, because the user may have
+/// removed its cause.
 fn was_last_write_denied(context: &LwsContext<'_>, workload: LeaderWorkload<'_>) -> bool {
     let Some(reported) = &context.snapshot.reported_write else {
         return false;
@@ -194,8 +198,8 @@ fn has_same_revision(stored: &Value, desired: &Value) -> bool {
     stored == desired
 }
 
-/// Returns whether another client has set a field of `desired` to another value. A mutating webhook
-/// owns no fields, which tells its changes from those of a client.
+/// Returns whether another client has set a field of `desired` to a different value. Changes by
+/// mutating webhooks do not count, because webhooks own no entries in `managedFields`.
 fn is_overridden(workload: LeaderWorkload<'_>, stored: &Value, desired: &Value) -> bool {
     workload
         .edited_fields
@@ -203,8 +207,8 @@ fn is_overridden(workload: LeaderWorkload<'_>, stored: &Value, desired: &Value) 
         .any(|fields| differs_within("", &fields.unpack(), stored, desired))
 }
 
-/// Returns whether the field `name` differs in one of `fields`, a set in the `FieldsV1` format.
-/// Fields that only one side has are ignored.
+/// Returns whether `stored` and `desired` differ in any of `fields`, a set in the `FieldsV1`
+/// format. `name` is the field that holds both values. Fields that only one side has are ignored.
 fn differs_within(name: &str, fields: &Value, stored: &Value, desired: &Value) -> bool {
     let Some(fields) = fields.as_object() else {
         return false;
@@ -222,7 +226,8 @@ fn differs_within(name: &str, fields: &Value, stored: &Value, desired: &Value) -
         });
     }
     let Some(key) = merge_key(name) else {
-        // Applying the desired list would not remove an added item, such as a port.
+        // Ignore items that were added to the list, such as a port, because applying the desired
+        // list would not remove them.
         let mut remaining = items(stored);
         return !items(desired).all(|item| remaining.any(|found| includes(found, item)));
     };
@@ -238,8 +243,8 @@ fn differs_within(name: &str, fields: &Value, stored: &Value, desired: &Value) -
     })
 }
 
-/// Returns whether `stored` lacks a field of `desired`, or has other labels and annotations of the
-/// controllers.
+/// Returns whether `stored` lacks a field of `desired`, or differs in the labels and annotations
+/// that lws sets.
 fn is_incomplete(stored: &Value, desired: &Value) -> bool {
     let normalized = |template| normalize(&json!({"leaderTemplate": template}));
     own_metadata(stored) != own_metadata(desired)
@@ -272,7 +277,8 @@ fn lacks_field(name: &str, stored: &Value, desired: &Value) -> bool {
     }
 }
 
-/// Overwrites each value in the field `name` of `desired` with the stored one.
+/// Overwrites each value in `desired` with the corresponding value in `stored`. `name` is the field
+/// that holds both.
 ///
 /// Applying all of `stored` would be simpler, but would take ownership of injected fields, which
 /// the next revision would then remove.

@@ -18,7 +18,8 @@ use crate::model::{Deployment, Lws};
 use crate::plan::Plan;
 use crate::status::template_check::{self, Rejection};
 
-/// Returns whether the template would replace groups, and so must be checked first.
+/// Returns whether the template needs a server-side dry run, because applying it would replace
+/// groups.
 pub(crate) fn is_needed(context: &LwsContext<'_>) -> bool {
     if template_check::is_skipped(&context.lws.meta) || context.kept_stop.is_some() {
         return false;
@@ -26,7 +27,8 @@ pub(crate) fn is_needed(context: &LwsContext<'_>) -> bool {
     if context.revision.template_changed {
         return true;
     }
-    // A new leader workload adopts the leaders of a deleted one and replaces those that differ.
+    // A recreated StatefulSet or Deployment adopts orphaned leaders and replaces those of other
+    // revisions, so that needs a dry run too.
     matches!(context.workload, WorkloadOwnership::Missing)
         && context.snapshot.leaders.iter().any(|leader| {
             !leader.meta.is_terminating()
@@ -44,7 +46,8 @@ pub(crate) fn known_rejection(context: &LwsContext<'_>) -> Option<Rejection> {
     template_check::recorded(meta, &status.conditions, failure, &context.revision.key)
 }
 
-/// Appends the dry runs of the template. One that fails skips all later steps.
+/// Adds the server-side dry runs of the template to `plan`. If one fails, all later steps are
+/// skipped.
 pub(crate) fn dry_run(context: &LwsContext<'_>, plan: &mut Plan) {
     let effective = with_stored_templates(context.snapshot);
     for step in template_check::steps(context.lws, &effective, &context.revision.key) {
@@ -65,8 +68,8 @@ pub(crate) fn with_template_of(snapshot: &LwsSnapshot, key: &str) -> Option<LwsS
     let revision = by_key(&snapshot.revisions, &lws.meta.uid, key)?;
     let mut spec = restore(lws, revision).ok()?;
     spec.placement_policy = placement_of(lws, revision, Some(workload.template_annotations));
-    // The limits in the spec are meant for the rejected template. They must not cause more groups
-    // to be updated to the previous one, which may be a canary or broken.
+    // Keep the rollout limits that are already in effect. Those in the spec are meant for the new
+    // template, and must not update more groups to the previous one, which may be a canary.
     let strategy = spec.rollout_strategy.get_or_insert_default();
     let limits = strategy
         .rolling_update_configuration
@@ -78,8 +81,8 @@ pub(crate) fn with_template_of(snapshot: &LwsSnapshot, key: &str) -> Option<LwsS
         }
         GroupIdentity::Hash => *limits = stored_limits(snapshot.deployment.as_deref()?)?,
     }
-    // The request for ComputeDomains is reverted too. If the workload inherited it from the
-    // rejected template, the request would become dormant.
+    // Also revert the annotation that requests ComputeDomains. If the workload got it without a
+    // matching revision, it would look like a leftover of an earlier controller and be ignored.
     let has_domains = revision.has_compute_domains()
         || (workload.meta.label(label::REVISION) == key && is_per_group(workload.meta));
     Some(LwsSnapshot {
@@ -91,8 +94,8 @@ pub(crate) fn with_template_of(snapshot: &LwsSnapshot, key: &str) -> Option<LwsS
     })
 }
 
-/// Returns the limits that a Deployment was built from. Its `maxUnavailable` includes the groups
-/// added since the baseline, which must not be counted twice.
+/// Returns the user's `maxUnavailable` and `maxSurge` from which a Deployment was built. Subtracts
+/// the groups added during the rollout, which lws had added to `maxUnavailable`.
 fn stored_limits(deployment: &Deployment) -> Option<RollingUpdateConfiguration> {
     let stored = deployment.strategy.get("rollingUpdate")?;
     let mut limits = RollingUpdateConfiguration::deserialize(stored).ok()?;

@@ -165,7 +165,7 @@ fn crashes_are_a_loop_only_if_the_current_revision_repeats_them_without_recoveri
 }
 
 #[test]
-fn ordinal_spare_does_not_hide_the_crashes_of_a_desired_group() {
+fn ordinal_surge_group_does_not_hide_the_crashes_of_a_desired_group() {
     let conditions = [
         condition("Available", "True", -800),
         condition("SurgeEviction", "True", -50),
@@ -176,9 +176,9 @@ fn ordinal_spare_does_not_hide_the_crashes_of_a_desired_group() {
     for (groups, crashed, seconds, expected) in [
         ("loading ready", "0", [-20, -10], "CrashLoop"),
         ("loading just-ready", "0", [-20, -10], "CrashLoop"),
-        // One crash is from before the move.
+        // One crash is from before the surge eviction.
         ("loading ready", "0", [-60, -10], "SurgeEviction"),
-        // The group that crashed has recovered, or is only the spare.
+        // The group that crashed has recovered, or is only the surge group.
         ("just-ready ready", "0", [-20, -10], "SurgeEviction"),
         ("loading just-ready", "1", [-20, -10], "SurgeEviction"),
         ("ready@-50 loading", "1", [-20, -10], "SurgeEviction"),
@@ -328,7 +328,7 @@ fn missing_sandbox_is_named_only_after_the_time_of_a_long_pull() {
 }
 
 #[test]
-fn failing_revision_is_named_with_its_remedy_if_an_older_one_has_worked() {
+fn failing_revision_is_named_with_its_remedy_if_an_older_one_has_been_available() {
     let key = key_of(&default_lws());
     for (working, expected) in [(json!(["old"]), true), (json!([]), false)] {
         let failing = json!([{"revision": key, "reason": "ImagePullError", "time": at(0)}]);

@@ -1,5 +1,6 @@
-//! Tests failing revisions, and how they give way. The revision `old` has worked, and `new` was
-//! applied at second 0. Groups have one pod, and evictions wait for 100 seconds.
+//! Tests failing revisions, and how their capacity is reclaimed. The revision `old` has been
+//! available, and `new` was applied at second 0. Groups have one pod, and evictions wait for 100
+//! seconds.
 
 use std::sync::Arc;
 
@@ -60,7 +61,7 @@ fn group(index: usize, word: &str) -> Builder<Pod> {
             .status(json!({"containerStatuses": containers}))
     };
     match state {
-        "refused" => pod.condition(
+        "unschedulable" => pod.condition(
             json!({"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}),
         ),
         "pulling" => pod.on_node("n"),
@@ -102,15 +103,15 @@ fn is_new_failing(snapshot: &LwsSnapshot, second: i64) -> bool {
 }
 
 #[test]
-fn slow_load_is_failing_only_while_an_old_group_needs_its_room() {
+fn slow_load_is_failing_only_while_an_old_group_needs_its_capacity() {
     for (groups, second, expected) in [
         ("old:ready new:loading", 800, false),
-        ("old:refused new:loading", 99, false),
-        ("old:refused new:loading", 100, true),
-        ("old:refused new:pulling", 99, false),
-        ("old:refused new:pulling", 100, true),
-        ("old:refused new:refused", 100, false),
-        ("old:refused new:loading new:ready", 100, false),
+        ("old:unschedulable new:loading", 99, false),
+        ("old:unschedulable new:loading", 100, true),
+        ("old:unschedulable new:pulling", 99, false),
+        ("old:unschedulable new:pulling", 100, true),
+        ("old:unschedulable new:unschedulable", 100, false),
+        ("old:unschedulable new:loading new:ready", 100, false),
         ("old:ready new:unpullable", 0, true),
     ] {
         assert_eq!(
@@ -186,7 +187,7 @@ fn revision_is_failing_after_more_failed_starts_than_it_has_unready_groups() {
 fn revision_stays_failing_until_a_group_gets_further() {
     for (reason, groups, expected) in [
         ("ImagePullError", "", true),
-        ("ImagePullError", "new:refused@20", true),
+        ("ImagePullError", "new:unschedulable@20", true),
         ("ImagePullError", "new:pulling@20", true),
         ("ImagePullError", "new:loading", false),
         ("CrashLoop", "new:loading@20", true),
@@ -215,11 +216,11 @@ fn groups_that_were_ready_before_the_fault_end_it_once_no_other_group_can_start(
     }
     // The set has two replicas, of which one is ready.
     for (groups, expected) in [
-        ("new:ready@5 new:refused", false),
+        ("new:ready@5 new:unschedulable", false),
         ("new:ready@5 new:leaving", true),
         ("new:ready@5", true),
         // A rollout may have taken the nodes of the group that failed.
-        ("new:ready@5 new:refused other:loading", true),
+        ("new:ready@5 new:unschedulable other:loading", true),
     ] {
         let set = set(json!([entry("new", "CrashLoop", 10)])).replicas(2);
         let snapshot = observed(set.status(json!({"readyReplicas": 1})), groups);
@@ -228,7 +229,7 @@ fn groups_that_were_ready_before_the_fault_end_it_once_no_other_group_can_start(
 }
 
 #[test]
-fn failed_start_from_before_the_set_was_available_is_not_in_the_row() {
+fn failed_start_from_before_the_set_was_available_is_not_consecutive() {
     // Starts have failed at the seconds 40 and 50.
     for (unavailable_since, expected) in [(40, true), (41, false)] {
         let mut conditions = parse_conditions("Available=False");
@@ -255,7 +256,7 @@ fn failed_start_from_before_the_set_was_available_is_not_in_the_row() {
 fn hung_group_releases_its_nodes_unless_the_old_revision_failed_first() {
     for (old_failing_since, expected) in [(1, true), (0, false)] {
         let set = set(json!([entry("old", "CrashLoop", old_failing_since)]));
-        let snapshot = observed(set, "old:refused new:loading");
+        let snapshot = observed(set, "old:unschedulable new:loading");
         assert_eq!(
             is_new_failing(&snapshot, 100),
             expected,
@@ -267,8 +268,8 @@ fn hung_group_releases_its_nodes_unless_the_old_revision_failed_first() {
 #[test]
 fn loading_old_group_is_not_broken_because_a_later_template_follows_its_failure() {
     let set = set(json!([entry("old", "CrashLoop", -1)]));
-    let idle = observed(set, "old:loading new:refused").non_serving_groups;
-    assert!(!idle.are_all_broken("new", 1));
+    let groups = observed(set, "old:loading new:unschedulable").non_serving_groups;
+    assert!(!groups.are_all_down_for_good("new", 1));
 }
 
 #[test]
@@ -277,12 +278,12 @@ fn old_group_that_goes_down_during_a_rollout_keeps_its_revision() {
     let no_policy = set(json!([])).spec(json!({"capacityPolicy": null}));
     for (case, set, group, expected) in [
         ("restarts", set(json!([])), "old:loading@1", true),
-        ("nothing yields", no_policy, "old:loading@1", false),
+        ("no capacityPolicy", no_policy, "old:loading@1", false),
         ("was down before", set(json!([])), "old:loading@-1", false),
         ("its fix fails", failing("new", 5), "old:loading@-1", true),
         ("fails later", failing("old", 1), "old:loading@9", true),
         ("failed before", failing("old", -1), "old:loading@9", false),
-        ("has never worked", set(json!([])), "other:loading@1", false),
+        ("never available", set(json!([])), "other:loading@1", false),
         (
             "may be replaced in place",
             set(json!([])).max_unavailable(1),
@@ -299,7 +300,7 @@ fn old_group_that_goes_down_during_a_rollout_keeps_its_revision() {
 }
 
 #[test]
-fn old_template_is_restored_only_for_a_sound_revision_that_lacks_groups() {
+fn old_template_is_restored_only_for_a_healthy_revision_that_lacks_groups() {
     let [old, new] = ["old", "new"].map(|it| entry(it, "CrashLoop", 0));
     let failing = || set(json!([new]));
     let was_available =
@@ -307,13 +308,13 @@ fn old_template_is_restored_only_for_a_sound_revision_that_lacks_groups() {
     let paused = failing().annotation(annotation::PAUSED, "true");
     for (case, set, groups, expected) in [
         ("whole", failing(), "old:ready", Some(false)),
-        ("refused", failing(), "old:refused", Some(false)),
+        ("unschedulable", failing(), "old:unschedulable", Some(false)),
         ("restarts", failing(), "old:leaving", Some(true)),
         ("scaled up", failing().replicas(2), "old:ready", Some(true)),
         ("nothing fails", set(json!([])), "old:leaving", None),
         ("both fail", set(json!([old, new])), "old:leaving", None),
         (
-            "has worked",
+            "has been available",
             was_available(["old", "new"]),
             "old:leaving",
             None,
@@ -365,7 +366,7 @@ fn stable_revision_lacks_groups_until_it_has_replaced_the_new_ones() {
         // An old group that is recreated discards only a new group that is not loading.
         (failing(), "new", "old:leaving new:loading", false),
         (failing(), "new", "old:leaving new:crashing", true),
-        (failing(), "new", "old:leaving new:refused", true),
+        (failing(), "new", "old:leaving new:unschedulable", true),
         (failing().replicas(2), "new", "old:ready new:loading", true),
         // A stalled rollout adds old groups by itself, for as long as it has one.
         (stalled(), "new", "new:loading", true),
@@ -383,7 +384,7 @@ fn stable_revision_lacks_groups_until_it_has_replaced_the_new_ones() {
 }
 
 #[test]
-fn old_template_is_restored_for_a_spare_or_a_lasting_fault_until_it_fails_too() {
+fn old_template_is_restored_for_a_surge_group_or_a_lasting_fault_until_it_fails_too() {
     let failing = || set(json!([entry("new", "CrashLoop", 0)]));
     let both = set(json!([
         entry("new", "CrashLoop", 0),

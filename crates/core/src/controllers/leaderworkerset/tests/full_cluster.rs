@@ -201,7 +201,7 @@ fn status_names_the_unready_groups_of_a_rollout_starting_with_old_ones() {
 }
 
 #[test]
-fn surge_lacks_room_only_if_its_new_groups_were_refused() {
+fn surge_lacks_capacity_only_if_its_new_groups_lack_nodes_or_quota() {
     let surge = |revision: &str| owned_leader(2).revision(revision);
     for (pod, conditions, expected) in [
         (Some(unschedulable(surge("new"))), vec![], true),
@@ -246,7 +246,7 @@ fn old_group_keeps_its_nodes_during_its_first_unready_minute() {
 }
 
 #[test]
-fn missing_claim_of_the_surge_replaces_no_revision_that_has_worked() {
+fn missing_claim_of_the_surge_replaces_no_revision_that_has_been_available() {
     for (was_available, expected) in [("old", false), ("new", true)] {
         let mut cache = cluster("bbb bbb", &[("ReplicaFailure", "True", "ClaimMissing")]);
         let claims = json!({"resourceClaims": [{"name": "c", "resourceClaimTemplateName": "t"}]});
@@ -262,12 +262,12 @@ fn missing_claim_of_the_surge_replaces_no_revision_that_has_worked() {
 }
 
 #[test]
-fn surge_group_without_room_is_reported_with_the_remedy() {
+fn surge_group_without_capacity_is_reported_with_the_remedy() {
     let surge_evictions = json!({"disruptionPolicy": {"waitForReplacementSeconds": 100}});
     for (replicas, spec, has_remedy) in [
         (1, json!({}), true),
         (2, json!({}), false),
-        // Without a rollout, the second group is a spare.
+        // Without a rollout, the second group is the surge group of an eviction.
         (1, surge_evictions, false),
     ] {
         let mut cache = cluster("bbb uuu", &[]);

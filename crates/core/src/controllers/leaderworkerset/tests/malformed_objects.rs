@@ -26,7 +26,7 @@ fn number() -> impl Strategy<Value = i32> {
 
 proptest! {
     #[test]
-    fn malformed_objects_yield_a_valid_plan(
+    fn malformed_objects_produce_a_valid_plan(
         texts in [text(), text(), text(), text(), text()],
         desired in [number(), number(), number(), number(), number()],
         current in [number(), number(), number(), number()],

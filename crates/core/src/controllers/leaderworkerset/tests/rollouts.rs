@@ -289,7 +289,7 @@ fn group_serves_only_with_a_live_leader_and_matching_workers() {
 }
 
 #[test]
-fn group_that_counts_as_ready_does_not_give_way() {
+fn group_that_counts_as_ready_is_not_reclaimed() {
     let snapshot = running(default_lws(), Replicas(2).partition(2), "Oo");
     let mut groups = groups::groups(&snapshot, &key_of(&snapshot.lws), |_| false, NOW);
     for group in &mut groups {

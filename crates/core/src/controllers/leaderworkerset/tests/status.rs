@@ -18,7 +18,9 @@ use crate::controllers::leaderworkerset::{CreateFailure, LwsSnapshot, observe, p
 use crate::model::{Kind, Phase, Pod, StatefulSet};
 use crate::plan::outcome::{Outcome, StepResult};
 use crate::status::conditions::find_true;
-use crate::testing::{CacheExt, NOW, StepExt, cached_map, default_lws, demo, pod, rejecting};
+use crate::testing::{
+    CacheExt, NOW, StepExt, cached_map, default_lws, demo, parse_conditions, pod, rejecting,
+};
 
 fn groups_of(snapshot: &LwsSnapshot) -> Vec<OrdinalGroup> {
     groups::groups(snapshot, &key_of(&snapshot.lws), |_| false, NOW)
@@ -153,6 +155,15 @@ fn lws_is_reconciling_until_available_or_stalled() {
             "{groups}"
         );
     }
+}
+
+#[test]
+fn lws_drops_the_old_name_of_the_surge_eviction_condition() {
+    let mut snapshot = steady_state();
+    let expected = snapshot.lws.status.conditions.clone();
+    let stored = &mut Arc::make_mut(&mut snapshot.lws).status.conditions;
+    stored.extend(parse_conditions("Moving=True"));
+    assert_eq!(reconcile(&snapshot).conditions(), expected);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The spare groups and the status of a set with `waitForReplacementSeconds`. See [`cluster`] for
+//! The surge groups and the status of a set with `waitForReplacementSeconds`. See [`cluster`] for
 //! the notation of groups.
 
 use lws_api::leaderworkerset::GroupIdentity;
@@ -58,7 +58,7 @@ fn surge_eviction(set: Builder<Lws>, eviction_surge: u32, groups: &str) -> LwsSn
 }
 
 #[test]
-fn each_mark_gets_a_spare_within_max_surge_and_none_during_a_rollout() {
+fn each_eviction_request_gets_a_surge_group_within_max_surge_and_none_during_a_rollout() {
     for (set, groups, expected) in [
         (with_surge_eviction(2), "ready ready", 0),
         (with_surge_eviction(2), "ready@0 ready@0", 1),
@@ -87,7 +87,7 @@ fn each_mark_gets_a_spare_within_max_surge_and_none_during_a_rollout() {
 }
 
 #[test]
-fn spare_without_nodes_is_requested_only_while_its_eviction_waits_and_no_other_group_needs_room() {
+fn unscheduled_surge_group_is_requested_only_while_its_eviction_waits_and_others_are_scheduled() {
     let closed = || with_surge_eviction(2).spec(json!({"disruptionPolicy": {"maxUnavailable": 0}}));
     for (set, groups, expected) in [
         (with_surge_eviction(2), "ready@-99 ready pending", 1),
@@ -108,7 +108,7 @@ fn spare_without_nodes_is_requested_only_while_its_eviction_waits_and_no_other_g
             "ready@-100 ready@0 loading",
             2,
         ),
-        // Only a spare can end this drain.
+        // Only a surge group can end this drain.
         (closed(), "ready@-100 ready pending", 1),
         (closed(), "ready@-100 pending pending", 0),
     ] {
@@ -128,7 +128,7 @@ fn spare_without_nodes_is_requested_only_while_its_eviction_waits_and_no_other_g
 }
 
 #[test]
-fn spare_leaves_the_room_to_another_role_that_uses_the_same_nodes() {
+fn surge_group_leaves_the_capacity_to_another_role_that_uses_the_same_nodes() {
     let child = |set: Builder<Lws>| {
         set.label(ds_label::NAME, "ds")
             .controlled_by("DisaggregatedSet", "ds", "ds-uid")
@@ -157,9 +157,9 @@ fn hash_replicas_stay_until_the_evicted_leader_is_gone() {
         (1, 1, "ready gated", (0, 0, "")),
         (1, 0, "evicted@0 gated", (0, 0, "")),
         (0, 1, "evicted@0 gated", (0, 0, "")),
-        // The gated leader becomes the spare of the next group.
+        // The gated leader becomes the surge group for the next eviction.
         (2, 1, "evicted@-1 ready@0 ready gated", (1, 1, "")),
-        // Only a withdrawn spare, and no scale-down, chooses the group to remove.
+        // lws chooses the group to delete only when it removes a surge group, not in a scale-down.
         (1, 1, "ready@-200 ready", (0, 0, "demo-1")),
         (1, 0, "ready ready", (0, 0, "")),
     ] {
@@ -176,7 +176,7 @@ fn hash_replicas_stay_until_the_evicted_leader_is_gone() {
 }
 
 #[test]
-fn group_on_a_cordoned_node_goes_instead_of_its_available_spare() {
+fn group_on_a_cordoned_node_is_removed_instead_of_its_available_surge_group() {
     for (groups, is_cordoned, expected) in [
         ("ready@-200 ready", true, "demo-0"),
         ("ready@-200 ready", false, "demo-1"),
@@ -197,7 +197,7 @@ fn group_on_a_cordoned_node_goes_instead_of_its_available_spare() {
 }
 
 #[test]
-fn ordinal_spare_with_nodes_stays_until_the_evicted_index_is_available_or_late() {
+fn scheduled_ordinal_surge_group_stays_until_the_evicted_index_is_available_or_late() {
     for (desired, eviction_surge, groups, expected) in [
         (1, 1, "evicted@0 ready", 1),
         (1, 1, "gated ready", 1),
@@ -208,9 +208,10 @@ fn ordinal_spare_with_nodes_stays_until_the_evicted_index_is_available_or_late()
         (1, 1, "just-unschedulable loading", 1),
         (1, 1, "unschedulable loading", 0),
         (1, 1, "loading ready", 1),
-        // A returning index that has its nodes gains nothing from those of the spare.
+        // A recreated index that is scheduled does not need the nodes of the surge group.
         (1, 1, "loading-long ready", 1),
-        // A group that is older than the spare has only the wait, from the time that it got nodes.
+        // A group that is older than the surge group must become ready within
+        // `waitForReplacementSeconds` of being scheduled.
         (1, 1, "placed-late ready", 1),
         (1, 1, "unready ready", 1),
         (1, 1, "unready loading", 0),
@@ -236,7 +237,7 @@ fn ordinal_spare_with_nodes_stays_until_the_evicted_index_is_available_or_late()
 }
 
 #[test]
-fn index_that_cannot_return_gets_a_spare() {
+fn index_that_cannot_return_gets_a_surge_group() {
     let pod = || leader("demo", 0).size(1).unready();
     for (case, pod, lost_nodes, second, expected) in [
         (
@@ -281,7 +282,7 @@ fn index_that_cannot_return_gets_a_spare() {
 }
 
 #[test]
-fn workload_records_its_spare_and_is_reconciled_when_the_wait_ends() {
+fn workload_records_its_surge_group_and_is_reconciled_when_the_wait_ends() {
     for (set, kind, groups) in [
         (with_surge_eviction(1), "StatefulSet", "ready@-99"),
         (
@@ -304,7 +305,7 @@ fn workload_records_its_spare_and_is_reconciled_when_the_wait_ends() {
 }
 
 #[test]
-fn set_is_reconciled_when_a_mark_expires_or_an_index_becomes_late() {
+fn set_is_reconciled_when_an_eviction_request_expires_or_an_index_becomes_late() {
     for groups in ["ready@-199 ready", "just-unschedulable ready"] {
         let result = reconciled(with_surge_eviction(1), 1, groups);
         assert_eq!(result.plan.plan.requeue_after, Some(secs(1)), "{groups}");
@@ -312,7 +313,7 @@ fn set_is_reconciled_when_a_mark_expires_or_an_index_becomes_late() {
 }
 
 #[test]
-fn ordinal_spare_stays_while_the_pod_cache_lacks_it() {
+fn ordinal_surge_group_stays_while_the_pod_cache_lacks_it() {
     for (groups, expected) in [("ready", 2), ("ready ready", 1)] {
         let result = reconciled(with_surge_eviction(1), 1, groups);
         assert_eq!(result.body("StatefulSet")["spec"]["replicas"], expected);
@@ -320,7 +321,7 @@ fn ordinal_spare_stays_while_the_pod_cache_lacks_it() {
 }
 
 #[test]
-fn unneeded_spare_gets_its_deletion_cost_before_the_scale_down() {
+fn unneeded_surge_group_gets_its_deletion_cost_before_the_scale_down() {
     let result = reconciled(
         with_surge_eviction(1).hash_identity(),
         1,
@@ -336,7 +337,7 @@ fn unneeded_spare_gets_its_deletion_cost_before_the_scale_down() {
 }
 
 #[test]
-fn move_is_reported_and_the_set_stays_available_while_enough_groups_are() {
+fn surge_eviction_is_reported_and_the_set_stays_available_while_enough_groups_are() {
     for (groups, type_, reason, is_available) in [
         ("ready@0 unready", "Normal", "WaitingForReplacement", true),
         ("ready@0 ready", "Normal", "ReplacementReady", true),
@@ -380,7 +381,7 @@ fn message_of_surge_eviction(set: Builder<Lws>, groups: &str) -> String {
 }
 
 #[test]
-fn drain_without_room_is_reported_with_its_cost() {
+fn drain_without_capacity_is_reported_with_its_cost() {
     let closed = with_surge_eviction(1).spec(json!({"disruptionPolicy": {"maxUnavailable": 0}}));
     let stops = "the model stops at 1970-01-01T00:01:40Z, when its only group demo-0 is evicted";
     for (set, groups, expected) in [
@@ -405,19 +406,19 @@ fn drain_without_room_is_reported_with_its_cost() {
 }
 
 #[test]
-fn eviction_that_waits_beside_a_serving_spare_names_the_missing_group() {
-    let remedy = "A spare serves, because group demo-1 has no nodes. Add nodes";
+fn eviction_that_waits_beside_a_serving_surge_group_names_the_missing_group() {
+    let remedy = "A surge group serves, because group demo-1 has no nodes. Add nodes";
     for (replicas, groups, state, has_remedy) in [
         (2, "ready@0 unschedulable ready", "Unschedulable", true),
         (2, "ready@-100 unschedulable ready", "Unschedulable", true),
-        // The spare itself is drained.
+        // The surge group itself is drained.
         (2, "ready unschedulable ready@0", "Unschedulable", true),
         // No eviction waits, or the group is about to return.
         (2, "ready unschedulable ready", "SurgeEviction", true),
         (2, "ready@0 loading ready", "SurgeEviction", false),
         // The evicted group has lost a pod, and its leader has yet to follow.
         (1, "unschedulable@0 ready", "SurgeEviction", false),
-        // Only the spare lacks nodes.
+        // Only the surge group lacks nodes.
         (2, "ready@0 ready unschedulable", "SurgeEviction", false),
     ] {
         let set = with_surge_eviction(replicas).build();
@@ -434,7 +435,7 @@ fn eviction_that_waits_beside_a_serving_spare_names_the_missing_group() {
 }
 
 #[test]
-fn end_of_a_move_says_what_serves_and_why() {
+fn end_of_a_surge_eviction_says_what_serves_and_why() {
     let (ordinal, hash) = (
         || with_surge_eviction(1),
         || with_surge_eviction(1).hash_identity(),
@@ -447,7 +448,7 @@ fn end_of_a_move_says_what_serves_and_why() {
         (
             ordinal(),
             "unschedulable ready",
-            "A spare serves, because group demo-0 has no nodes",
+            "A surge group serves, because group demo-0 has no nodes",
         ),
         (ordinal(), "ready ready", "returning to its desired"),
         (hash(), "unschedulable ready", "returning to its desired"),
@@ -464,7 +465,7 @@ fn end_of_a_move_says_what_serves_and_why() {
 }
 
 #[test]
-fn spare_for_an_index_that_cannot_return_is_reported_with_its_cause() {
+fn surge_group_for_an_index_that_cannot_return_is_reported_with_its_cause() {
     let mut snapshot = surge_eviction(with_surge_eviction(2), 1, "unready ready loading");
     snapshot.surge_evictions.groups[0].cannot_return_at = Some(NOW);
     let result = reconcile(&snapshot);
@@ -473,12 +474,12 @@ fn spare_for_an_index_that_cannot_return_is_reported_with_its_cause() {
         .iter()
         .find(|it| it.reason == "FinishingReplacement")
         .unwrap();
-    let start = "The set needs a spare, because group demo-0 has a pod";
+    let start = "The set needs a surge group, because group demo-0 has a pod";
     assert!(event.note.starts_with(start), "{event:?}");
 }
 
 #[test]
-fn new_template_waits_for_a_move_without_a_deadline() {
+fn new_template_waits_for_a_surge_eviction_without_a_deadline() {
     for (set, kind) in [
         (with_surge_eviction(1), "StatefulSet"),
         (with_surge_eviction(1).hash_identity(), "Deployment"),

@@ -101,7 +101,7 @@ fn nearest_ancestor_with_a_workload_is_used() {
 fn pod_groups_copy_the_parent_template() {
     let (lws, item) = (build_lws(ds_owner()), workload("w", &ds_owner(), json!({})));
     let parent = Ok(Arc::new(item));
-    let source = TemplateSource::resolve(&lws, &[], Some(&parent))
+    let source = WorkloadSource::resolve(&lws, &[], Some(&parent))
         .unwrap()
         .unwrap();
     let own = workload_name(&lws);
@@ -140,7 +140,7 @@ fn missing_parent_template_is_reported() {
     let lws = build_lws(ds_owner());
     let none = json!({"spec": {"podGroupTemplates": []}});
     let parent = Ok(Arc::new(workload("w", &ds_owner(), none)));
-    let error = TemplateSource::resolve(&lws, &[], Some(&parent)).unwrap_err();
+    let error = WorkloadSource::resolve(&lws, &[], Some(&parent)).unwrap_err();
     assert_eq!(
         error,
         not_ready("Workload w has no template decode".to_owned())

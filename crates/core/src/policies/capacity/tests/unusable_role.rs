@@ -1,5 +1,5 @@
-//! When the new revision of a DisaggregatedSet gives way. Its old revision was applied at second 0
-//! and serves. The new one was applied at second 100.
+//! When the old revision of a DisaggregatedSet has priority over the new one. The old revision was
+//! applied at second 0 and serves. The new one was applied at second 100.
 
 use lws_api::names::{ds_annotation, ds_label};
 use serde_json::{Value, json};
@@ -72,7 +72,7 @@ fn over_quota() -> Value {
 }
 
 #[test]
-fn revision_is_set_aside_only_for_a_role_without_a_ready_group_that_is_not_just_loading() {
+fn role_is_unusable_only_if_it_has_no_ready_group_and_is_not_just_loading() {
     let stalled = reports("Stalled", "True", "ProgressDeadlineExceeded", 900);
     let at_0 = json!({"spec": {"replicas": 0}});
     for (case, decode, set, expected) in [
@@ -82,7 +82,12 @@ fn revision_is_set_aside_only_for_a_role_without_a_ready_group_that_is_not_just_
         ("at 0", merged(failing(150), at_0), json!({}), false),
         ("refused", over_quota(), json!({}), true),
         ("stalled", json!({}), stalled.clone(), true),
-        ("stalled, has worked", was_available(), stalled, false),
+        (
+            "stalled, has been available",
+            was_available(),
+            stalled,
+            false,
+        ),
     ] {
         let prefill = ("new-prefill", merged(was_available(), ready(1)));
         let cache = cluster(&[prefill, ("new-decode", decode), ("llm", set)]);
@@ -96,7 +101,7 @@ fn revision_is_set_aside_only_for_a_role_without_a_ready_group_that_is_not_just_
 }
 
 #[test]
-fn revision_is_set_aside_only_for_an_earlier_one_of_its_slice_whose_roles_are_all_intact() {
+fn unusable_role_counts_only_beside_an_intact_earlier_revision_of_its_slice() {
     let elsewhere = json!({"metadata": {"labels": {ds_label::SLICE: "1"}}});
     let at_0 = json!({"spec": {"replicas": 0}});
     let retired = annotated(ds_annotation::INITIAL_REPLICAS, "1");
@@ -110,7 +115,7 @@ fn revision_is_set_aside_only_for_an_earlier_one_of_its_slice_whose_roles_are_al
         ("role is retired", "old-decode", retired, false),
         ("role is not required", "old-decode", at_0, true),
         (
-            "role has never worked",
+            "role has never been available",
             "old-decode",
             not_yet_scheduled,
             false,
@@ -145,7 +150,7 @@ fn loading_group_cannot_serve_if_it_took_the_nodes_of_an_old_role() {
 }
 
 #[test]
-fn quota_of_another_child_is_a_lack_of_room_only_if_that_has_worked() {
+fn exceeded_quota_of_another_child_counts_only_if_that_child_was_available() {
     for (child, expected) in [("old-decode", true), ("new-decode", false)] {
         let mut cache = cluster(&[(child, over_quota())]);
         cache.put(leader("new-prefill", 0).size(1).revision("v1").on_node("a"));
@@ -155,7 +160,7 @@ fn quota_of_another_child_is_a_lack_of_room_only_if_that_has_worked() {
 }
 
 #[test]
-fn return_to_an_earlier_revision_is_a_fix_only_of_one_that_is_failing() {
+fn rollback_follows_a_failure_only_if_the_abandoned_revision_is_failing() {
     for (case, applied, status, expected) in [
         ("undo", 99, failing(150), true),
         ("nothing fails", 99, json!({}), false),

@@ -1,4 +1,5 @@
-//! Translates a limit in groups into the selector and the limit in pods of one PodDisruptionBudget.
+//! Translates a `disruptionPolicy`, which counts groups, into the selector and `minAvailable` of a
+//! PodDisruptionBudget, which counts pods.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,39 +19,39 @@ use crate::resources::group_size;
 /// The maximum number of LeaderWorkerSets and groups that a selector lists. The cache drops a
 /// selector that has more than 1,000 terms.
 const MAX_LISTED: usize = 900;
-/// The maximum number of serving groups that a selector lists. A larger set nearly always has a
-/// group that is starting, and would write a long list for each.
+/// The maximum number of serving groups that a budget's selector lists. A larger set nearly always
+/// has a starting group, and would rewrite a long list for each start.
 // Test: `large_set_lists_the_groups_that_do_not_serve`.
 const MAX_SERVING_LISTED: usize = 100;
 
-/// The groups that one budget counts: those of a LeaderWorkerSet, or those of one role of a
-/// DisaggregatedSet in all slices and revisions.
+/// The groups that one PodDisruptionBudget covers: all groups of a LeaderWorkerSet, or of one
+/// DisaggregatedSet role in all slices and revisions.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Scope {
+pub(super) struct BudgetScope {
     /// The DisaggregatedSet role, or an empty string.
     pub role: String,
     pub policy: DisruptionPolicy,
-    /// The labels that all its pods have.
+    /// The labels that all pods of these groups have.
     pub labels: BTreeMap<String, String>,
     pub sets: Vec<Arc<Lws>>,
     pub groups: Vec<KeyedGroup>,
     pub slices: Slices,
 }
 
-/// The pods that have the same group key, which a selector can only leave out together.
+/// The pods that share a `group-key` label. A budget's selector includes or omits them together.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct KeyedGroup {
     /// The `group-key` label, which is empty on pods that were created by hand.
     key: String,
     pub members: Vec<Arc<Pod>>,
-    /// The pods that only copy the labels. A PodDisruptionBudget counts them like members.
+    /// The pods that have the group's labels, but do not belong to the group. A PodDisruptionBudget
+    /// still counts them.
     // Test: `leaving_groups_and_stray_pods_neither_add_nor_take_a_disruption`.
     non_members: Vec<Arc<Pod>>,
     ignored: IgnoredContainers,
 }
 
-impl Scope {
-    /// Reads the groups of `sets`.
+impl BudgetScope {
     pub fn observe(
         role: &str,
         policy: &DisruptionPolicy,
@@ -62,8 +63,9 @@ impl Scope {
         for lws in &sets {
             for pod in cache.pods_of(lws.key()) {
                 let key = pod.meta.label(label::GROUP_KEY);
-                // Pods without a key are told apart by their index, or they would all count as one
-                // group. Test: `groups_without_a_key_are_counted_by_their_index`.
+                // Group the pods without a `group-key` label by their group index. Otherwise, they
+                // would all count as one group.
+                // Test: `groups_without_a_key_are_counted_by_their_index`.
                 let index = match key {
                     "" => pod.meta.label(label::GROUP_INDEX),
                     _ => "",
@@ -93,13 +95,14 @@ impl Scope {
     }
 
     /// Returns the spec of the budget for `replicas` desired groups, or `None` for a malformed
-    /// policy. It selects these `members` of each group, unless the group `is_excluded` because of
-    /// a user's budget.
+    /// policy. The budget selects these `members` of each group, except where `is_excluded` leaves
+    /// the group to a user's budget.
     ///
-    /// `minAvailable` is the number of groups that must stay serving, plus the
-    /// [reserve](KeyedGroup::reserve) of every selected group. Each serving group then adds one
-    /// allowed disruption and no other group adds any, however these groups change before the next
-    /// update. For example, 4 groups of 2 pods with `maxUnavailable: 1` need 3 + 4 = 7 pods.
+    /// `minAvailable` is the number of groups that must keep serving, plus a
+    /// [reserve](KeyedGroup::reserve) for each selected group (usually its number of workers). Each
+    /// serving group then allows one more disruption, and no other group allows any, even if the
+    /// budget is stale. For example, 4 groups of 2 pods with `maxUnavailable: 1` need 3 + 4 = 7
+    /// pods.
     // Test: `stale_budget_never_allows_more_than_the_policy_and_a_current_one_no_less`.
     pub fn spec(
         &self,
@@ -112,7 +115,8 @@ impl Scope {
         let released: BTreeSet<_> = released.map(|it| it.meta.label(label::GROUP_KEY)).collect();
         let is_released =
             |it: &KeyedGroup| it.listable_key().is_some_and(|it| released.contains(it));
-        // A group that is released no longer counts.
+        // A released group may be evicted regardless of the budget, so it does not count as
+        // serving.
         let is_serving = |group: &KeyedGroup| group.is_serving() && !is_released(group);
         let min_groups = budget_spec::min_available(&self.policy, replicas)?;
         let is_open = count(self.groups.iter().filter(|group| is_serving(group))) > min_groups;
@@ -129,13 +133,14 @@ impl Scope {
             .filter_map(KeyedGroup::listable_key)
             .collect();
         let expects_groups = missing > 0 || !self.groups.iter().all(is_serving);
-        // While the budget allows an eviction and more groups are expected, it selects only the
-        // serving groups. It has no reserve for the others, so each of their workers would allow
-        // one more disruption. Test:
-        // `open_budget_allows_no_more_when_the_workers_of_a_replacement_become_ready`.
+        // If the budget allows an eviction while other groups are starting, select only the serving
+        // groups. Otherwise, each starting worker that becomes ready would allow one more
+        // disruption.
+        // Test: `open_budget_allows_no_more_when_the_workers_of_a_replacement_become_ready`.
         let groups = if is_open
-            // If no group has to stay, the budget refuses nothing, and a list would only cause
-            // writes. Test: `budget_that_needs_no_group_keeps_no_pod_and_lists_no_group`.
+            // If the policy lets all groups go, the budget refuses nothing, so listing groups would
+            // only cause writes.
+            // Test: `budget_that_needs_no_group_keeps_no_pod_and_lists_no_group`.
             && min_groups > 0
             && expects_groups
             && reserve_of_new_group > 0
@@ -143,12 +148,14 @@ impl Scope {
         {
             SelectedGroups::Only(serving)
         } else {
-            // The groups of a user's budget are excluded first, because a pod that two budgets
-            // select cannot be evicted. Test: `budget_selects_the_pods_that_users_budgets_leave`.
+            // Omit the groups that a user's budget selects, because a pod with two budgets cannot
+            // be evicted. They come first, in case the list is truncated.
+            // Test: `budget_selects_the_pods_that_users_budgets_leave`.
             let excluded = self.groups.iter().filter(|group| is_excluded(group));
-            // No group obstructs a budget that refuses nothing. Any other would refuse to evict a
-            // released group, which has not failed, so that its leader stays ready. Tests:
-            // `budget_that_needs_no_group_keeps_no_pod_and_lists_no_group`,
+            // Also omit the groups that would block an eviction that the policy allows. That
+            // includes groups released from the budget to leave their topology domain, whose
+            // leaders stay ready. Skip this if the policy lets all groups go.
+            // Tests: `budget_that_needs_no_group_keeps_no_pod_and_lists_no_group`,
             // `released_group_is_left_out_although_its_leader_has_the_readiness_gate`.
             let obstructing = self.groups.iter().filter(|group| {
                 min_groups > 0 && (is_released(group) || self.obstructs(group, members, is_open))
@@ -164,20 +171,21 @@ impl Scope {
             if groups.includes(&group.key) && members.count(group.size()) > 0 {
                 reserve = reserve.saturating_add(group.reserve(members, is_serving(group)));
             } else if is_serving(group) {
-                // A serving group that the budget does not select still counts for the policy, so
-                // one selected group fewer must stay.
+                // A serving group counts toward the policy's minimum even if the budget does not
+                // select it. So the budget requires one group fewer.
                 // Test: `budget_selects_the_pods_that_users_budgets_leave`.
                 needed_groups = needed_groups.saturating_sub(1);
             }
         }
-        // A budget that allows no eviction also reserves the pods of the groups that are about to
-        // be created, so that it needs no update while they start. Test:
-        // `closed_budget_stays_the_same_while_a_group_is_recreated`.
+        // If the budget allows no eviction, also add the workers of the groups that are about to be
+        // created to `minAvailable`. The budget then needs no update while they start.
+        // Test: `closed_budget_stays_the_same_while_a_group_is_recreated`.
         if !is_open {
             reserve = reserve.saturating_add(missing.saturating_mul(reserve_of_new_group));
         }
-        // If no selected group has to stay, a reserve would refuse evictions that the policy
-        // allows. Test: `budget_that_needs_no_group_keeps_no_pod_and_lists_no_group`.
+        // If no selected group has to keep serving, set `minAvailable` to 0. Requiring the workers
+        // would refuse evictions that the policy allows.
+        // Test: `budget_that_needs_no_group_keeps_no_pod_and_lists_no_group`.
         let min_pods = match needed_groups {
             0 => 0,
             groups => groups.saturating_add(reserve),
@@ -191,23 +199,24 @@ impl Scope {
         Some(budget_spec::spec(&selection, min_pods))
     }
 
-    /// Returns whether `group` is not serving, and would block an eviction that the policy allows
-    /// if the budget selected it. The budget *is open* if the policy lets one more serving group
-    /// go.
+    /// Returns whether the budget must omit a `group` that is not serving, because selecting it
+    /// would block an eviction that the policy allows. `is_open` is true if the policy allows the
+    /// eviction of one more serving group.
     fn obstructs(&self, group: &KeyedGroup, members: SelectedMembers, is_open: bool) -> bool {
         if group.is_serving() {
             return false;
         }
-        // In an open budget, each pod that the group lacks would use up the disruption that is
-        // meant for a serving group. Test: `large_set_lists_the_groups_that_do_not_serve`.
+        // If the budget selected this group, its unready pods would use up the disruption that is
+        // meant for a serving group.
+        // Test: `large_set_lists_the_groups_that_do_not_serve`.
         if is_open {
             return group.reserve(members, false) > 0;
         }
-        // A closed budget refuses to evict the healthy pods of the group. That blocks nothing if
-        // the webhook evicts the leader in their place, and the `group-ready` gate keeps that
-        // leader unready. If the budget selects only workers, a user's budget may refuse to evict
-        // the leader too. Tests:
-        // `broken_group_is_left_out_of_a_closed_budget_if_no_gate_lets_it_go`,
+        // A budget that allows no disruption refuses to evict the healthy pods of this group. That
+        // is harmless if the webhook evicts the leader instead, and the `group-ready` readiness
+        // gate keeps the leader unready. But if lws's budget selects only workers, a user's budget
+        // may refuse to evict the leader too.
+        // Tests: `broken_group_is_left_out_of_a_closed_budget_if_no_gate_lets_it_go`,
         // `broken_group_is_left_out_of_a_closed_budget_if_the_user_has_one_for_the_leaders`.
         let recreates_groups = |lws: &Arc<Lws>| lws.spec.leader_worker_template.recreates_groups();
         if members == SelectedMembers::Workers || !self.sets.iter().all(recreates_groups) {
@@ -218,8 +227,9 @@ impl Scope {
             .is_some_and(|leader| is_healthy(leader) && !leader.has_group_gate)
     }
 
-    /// Returns the LeaderWorkerSets that the selector has to name. The pods of a deleted child keep
-    /// the labels of their role, and would count until they have exited.
+    /// Returns the names of the LeaderWorkerSets that the selector of a role's budget lists.
+    /// Without that list, the budget would count the pods of a deleted LeaderWorkerSet until they
+    /// exit.
     // Test: `role_has_one_budget_for_all_its_children`.
     fn listed_sets(&self) -> Vec<&str> {
         if self.labels.contains_key(label::NAME) || self.sets.len() > MAX_LISTED {
@@ -228,7 +238,7 @@ impl Scope {
         self.sets.iter().map(|lws| &*lws.key().name).collect()
     }
 
-    /// Returns the number of pods that a new group has at most.
+    /// Returns the largest `size` (pods per group) among the LeaderWorkerSets.
     pub fn largest_size(&self) -> u32 {
         let sizes = self.sets.iter().map(|lws| group_size(&lws.spec));
         sizes.max().unwrap_or(1)
@@ -244,8 +254,8 @@ impl Scope {
 }
 
 impl KeyedGroup {
-    /// Returns how many of its selected pods can be healthy while the group is not serving. This
-    /// *reserve* is usually the number of its workers.
+    /// Returns how many pods the group adds to `minAvailable`: the number of its selected pods that
+    /// can be healthy while the group is not serving. That is usually the number of workers.
     fn reserve(&self, members: SelectedMembers, is_serving: bool) -> u32 {
         let pods = self.members.iter().chain(&self.non_members);
         let healthy = count(pods.filter(|pod| members.includes(pod) && is_healthy(pod)));
@@ -257,9 +267,8 @@ impl KeyedGroup {
 
     /// Returns whether the group [is serving](crate::model::Health::is_serving).
     ///
-    /// A worker may be unready because of an ignored container. Its leader stays ready then, so a
-    /// budget that counted the group as unavailable would allow no eviction, not even of this
-    /// group.
+    /// A worker that is unready only because of an ignored container counts as ready. Its leader
+    /// stays ready too, so the budget would otherwise allow no eviction, not even of this group.
     // Tests: `group_that_waits_to_be_recreated_takes_the_disruption`,
     // `group_counts_as_whole_while_only_an_ignored_container_of_a_worker_is_down`.
     fn is_serving(&self) -> bool {
@@ -270,7 +279,7 @@ impl KeyedGroup {
         })
     }
 
-    /// Returns the size that the leader was created with, or 1 if there is none.
+    /// Returns the group size that the leader was created with, or 1 if the group has no leader.
     fn size(&self) -> u32 {
         self.leader().and_then(Pod::group_size).unwrap_or(1)
     }

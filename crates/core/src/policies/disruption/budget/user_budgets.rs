@@ -1,34 +1,34 @@
-//! Finds the pods that users' own PodDisruptionBudgets select.
+//! Finds the pods that the user's own PodDisruptionBudgets select.
 //!
-//! The API server refuses to evict a pod that two budgets select, so the controller's own budget
-//! must leave those pods out. Its selector can do that in two ways:
+//! The API server refuses to evict a pod that two budgets select, so lws's budget must omit those
+//! pods. Its selector can do that in two ways:
 //!
-//! - By kind of member. If a user's budget selects all leaders, the own one selects only workers.
-//! - By group. If a user's budget selects just the pod `llm-0-1`, the own one excludes group 0.
+//! - By kind of pod. If a user's budget selects all leaders, lws's budget selects only workers.
+//! - By group. If a user's budget selects just the pod `llm-0-1`, lws's budget omits group 0.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use lws_api::names::label;
 
-use super::scope::{KeyedGroup, Scope};
+use super::scope::{BudgetScope, KeyedGroup};
 use crate::model::{MemberLabels, ObjectKey, Pdb, Pod, PodSelector};
 use crate::policies::disruption::budget_spec::SelectedMembers;
 
-/// The budgets of others that select pods of one scope.
+/// The user's own PodDisruptionBudgets that select pods of one LeaderWorkerSet or role.
 pub(super) struct UserBudgets<'a> {
-    /// The name of one of them, or `None` if there is none.
+    /// The name of one such budget, or `None` if there is none.
     pub name: Option<&'a str>,
-    /// The kinds of member that the controller's budget selects. `None` if users' budgets select
-    /// every pod, so that the controller needs none.
+    /// Whether lws's budget selects leaders, workers or both. `None` if the user's budgets select
+    /// every pod, so that lws needs no budget.
     pub own_members: Option<SelectedMembers>,
-    /// The number of budgets that select each existing pod. It has no entries for 0.
+    /// The number of user budgets that select each pod. Pods without a user budget have no entry.
     counts: BTreeMap<&'a ObjectKey, usize>,
 }
 
 impl<'a> UserBudgets<'a> {
-    /// Matches `pdbs` against the pods of `scope`.
-    pub fn find(scope: &'a Scope, pdbs: &'a [Arc<Pdb>]) -> Self {
+    /// Finds the budgets among `pdbs` that select pods of `scope`.
+    pub fn find(scope: &'a BudgetScope, pdbs: &'a [Arc<Pdb>]) -> Self {
         let selectors: Vec<(&str, PodSelector)> = pdbs
             .iter()
             .filter_map(|pdb| Some((&*pdb.meta.key.name, pdb.selector()?)))
@@ -59,7 +59,8 @@ impl<'a> UserBudgets<'a> {
             }
         }
 
-        // If no leader or no worker exists yet, the labels of a future one are matched instead.
+        // Returns whether the user's budgets select all leaders, or all workers. If no such pod
+        // exists yet, match the labels that it will have.
         // Test: `own_pdb_is_deleted_if_a_users_pdb_selects_all_pods`.
         let mut selects_all = |is_leader: bool| {
             let pods = || scope.members().filter(|pod| pod.is_leader() == is_leader);
@@ -74,8 +75,9 @@ impl<'a> UserBudgets<'a> {
             found.name = found.name.or(selecting.map(|(name, _)| *name));
             selecting.is_some()
         };
-        // If the groups have no workers, only the leaders decide what remains, because a budget for
-        // workers would select nothing. Test: `own_pdb_is_deleted_if_a_users_pdb_selects_all_pods`.
+        // If the groups have no workers, a user's budget for all leaders covers every pod, so lws
+        // needs no budget.
+        // Test: `own_pdb_is_deleted_if_a_users_pdb_selects_all_pods`.
         let has_workers = scope.largest_size() > 1 || scope.members().any(|pod| !pod.is_leader());
         let own_members = match (selects_all(true), has_workers && selects_all(false)) {
             (false, false) => Some(SelectedMembers::All),
@@ -89,8 +91,8 @@ impl<'a> UserBudgets<'a> {
         }
     }
 
-    /// Returns whether the controller's budget has to leave out all of `group`, because a user's
-    /// budget selects one of its [`own_members`](Self::own_members).
+    /// Returns whether lws's budget must omit the whole `group`, because it would otherwise share
+    /// one of the group's pods with a user's budget.
     // Test: `budget_selects_the_pods_that_users_budgets_leave`.
     pub fn is_excluded(&self, group: &KeyedGroup) -> bool {
         group
@@ -99,9 +101,9 @@ impl<'a> UserBudgets<'a> {
             .any(|pod| self.is_own_member(pod) && self.count(pod) > 0)
     }
 
-    /// Returns a pod that is selected by no budget or by several although the controller's leaves
-    /// pods out, and the number of those budgets.
-    pub fn miscovered_pod<'s>(&self, scope: &'s Scope) -> Option<(&'s Pod, usize)> {
+    /// Returns a pod that no budget or several budgets select, and the number of those budgets.
+    /// Both lws's budget and the user's budgets count.
+    pub fn miscovered_pod<'s>(&self, scope: &'s BudgetScope) -> Option<(&'s Pod, usize)> {
         for group in &scope.groups {
             let is_excluded = self.is_excluded(group);
             for pod in group.members.iter().map(Arc::as_ref) {
@@ -120,7 +122,7 @@ impl<'a> UserBudgets<'a> {
         self.counts.get(pod.key()).copied().unwrap_or_default()
     }
 
-    /// Returns whether `pod` is of a kind in [`own_members`](Self::own_members).
+    /// Returns whether lws's budget selects this kind of pod (leader or worker).
     pub fn is_own_member(&self, pod: &Pod) -> bool {
         self.own_members
             .is_some_and(|members| members.includes(pod))

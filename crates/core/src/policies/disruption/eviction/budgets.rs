@@ -1,5 +1,5 @@
-//! Respects the PodDisruptionBudgets that select only part of a group. The API server consults only
-//! the budget of the pod that it evicts, but the whole group goes.
+//! Enforces PodDisruptionBudgets that select only some pods of a group. The API server checks only
+//! the budget of the evicted pod, but the eviction stops the whole group.
 
 use std::collections::BTreeMap;
 
@@ -9,17 +9,18 @@ use crate::cache::Cache;
 use crate::model::{Health, Kind, Lws, MemberLabels, Members, Pdb, Pod, PodSelector};
 use crate::resources::string_map;
 
-/// The way in which the eviction of a pod is counted.
+/// Which pods to evict for a request, so that the right PodDisruptionBudgets count the eviction.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Counting<'a> {
-    /// The eviction of the leader stands for it.
+    /// Evict the leader in place of the requested pod.
     Leader,
-    /// The leader is evicted first, and then the pod, which has a more generous budget of its own.
+    /// Evict the leader first, and then the requested pod, whose own budget is less strict.
     LeaderThenPod,
-    /// Only the pod is evicted, because its budget may allow less than that of the leader, or a
-    /// user's budget may keep a leader that does not serve.
+    /// Evict only the requested pod. Either its budget may be stricter than the leader's, or a
+    /// user's budget may refuse to evict a leader that does not serve.
     Pod,
-    /// The closed budget with this name protects another pod of the group.
+    /// Refuse the eviction. The named budget selects another pod of the group, and allows no
+    /// disruption.
     Blocked(&'a str),
 }
 
@@ -44,7 +45,8 @@ impl<'a> Budgets<'a> {
         }
     }
 
-    /// Returns whether one is a user's, which may select by labels that the cache drops.
+    /// Returns whether the pod's labels must be read from the API server. A user's budget may
+    /// select by labels that the cache drops.
     pub fn need_labels(&self) -> bool {
         self.candidates.iter().any(|(pdb, _)| !pdb.is_managed())
     }
@@ -57,7 +59,8 @@ impl<'a> Budgets<'a> {
         })
     }
 
-    /// Decides about `pod`, a member of `group`. `stored` has all its labels, if they were read.
+    /// Decides which pods to evict for a request to evict `pod`, a member of `group`. `stored` has
+    /// all labels of `pod`, if they were read from the API server.
     // Test: `budget_of_the_user_counts_every_eviction_of_a_worker_that_it_selects`.
     pub fn counting(
         &self,
@@ -73,17 +76,18 @@ impl<'a> Budgets<'a> {
             }
             _ => selector.matches(|key| labels.of_pod(member, key)),
         };
-        // If the leader is unready, its eviction counts against no budget, so it cannot stand for
-        // that of a worker. Test:
-        // `budget_of_the_user_counts_every_eviction_of_a_worker_that_it_selects`.
+        // No budget counts the eviction of an unready leader, so that eviction cannot take the
+        // place of a worker's.
+        // Test: `budget_of_the_user_counts_every_eviction_of_a_worker_that_it_selects`.
         let counts_leader =
             |selector: &PodSelector| group.leader.ready && selects(selector, &group.leader);
         let (of_pod, others): (Vec<_>, Vec<_>) = self
             .candidates
             .iter()
             .partition(|(_, selector)| selects(selector, pod));
-        // The other pods go too, so their budgets apply while the group is ready. Test:
-        // `closed_budget_of_a_worker_protects_its_leader_unless_the_group_is_broken`.
+        // The eviction stops all pods of the group. So while the group is ready, check the budgets
+        // of its other pods too.
+        // Test: `closed_budget_of_a_worker_protects_its_leader_unless_the_group_is_broken`.
         for (pdb, selector) in &others {
             let counts_as_ready =
                 |member: &Pod| member.ready || (is_newly_unready && !selects(selector, member));
@@ -94,9 +98,9 @@ impl<'a> Budgets<'a> {
                 return Counting::Blocked(&pdb.meta.key.name);
             }
         }
-        // By default, a closed budget also keeps unready pods. A group that does not serve has no
-        // requests to finish, so its workers need not wait for such a leader. Test:
-        // `closed_budget_of_an_unready_leader_does_not_keep_its_workers`.
+        // By default, a user's budget can refuse to evict even an unready leader. Evict the worker
+        // directly then, because a group that does not serve has no requests to finish.
+        // Test: `closed_budget_of_an_unready_leader_does_not_keep_its_workers`.
         let keeps_leader = |(pdb, selector): &&(&Pdb, PodSelector)| {
             !pdb.is_managed() && pdb.is_closed() && selects(selector, &group.leader)
         };
@@ -122,13 +126,13 @@ impl<'a> Budgets<'a> {
         }
     }
 
-    /// Returns the number of groups that may go at once under the policies of the sets in which
-    /// `selector` can match a pod. It is known to match `pod`.
+    /// Returns how many groups lws's own budgets currently allow to be evicted, summed over all
+    /// sets in which `selector` may match a pod. `selector` must match the full labels of `pod`.
     // Test: `budget_of_the_user_is_compared_only_with_the_policies_of_sets_that_it_can_select`.
     fn evictable_groups(&self, selector: &PodSelector, pod: &Pod) -> i32 {
         let (cache, namespace) = (self.cache, &*self.lws.key().namespace);
         let labels = MemberLabels::of(self.lws);
-        // Any pod may have a label that the cache drops.
+        // If the selector needs a label that the cache drops, it may match pods of any set.
         let needs_uncached_label = !selector.matches(|key| labels.of_pod(pod, key));
         let mut sets: Vec<_> = cache.leader_worker_sets_in(namespace).collect();
         if !needs_uncached_label {

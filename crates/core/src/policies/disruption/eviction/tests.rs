@@ -442,7 +442,7 @@ fn eviction_waits_while_an_open_budget_selects_a_new_worker_of_a_starting_group(
 }
 
 #[test]
-fn retry_spares_a_group_that_was_recreated_while_a_drain_waited() {
+fn retry_does_not_evict_a_group_that_was_recreated_while_a_drain_waited() {
     for is_cordoned in [true, false] {
         let mut cache = running(protected());
         let node = json!({"metadata": {"name": "n"}, "spec": {"unschedulable": is_cordoned}});

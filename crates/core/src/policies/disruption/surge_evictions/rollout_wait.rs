@@ -1,8 +1,9 @@
-//! Makes a rollout that has not begun wait for a move whose spare has its nodes.
+//! Delays the start of a rollout until a surge eviction has finished, if its surge group is
+//! scheduled.
 //!
-//! A rollout would remove that spare. If a bad revision then took its nodes, the evicted group
-//! would find none.
-// Test: `bad_rollout_begins_after_the_move`.
+//! The rollout would remove the surge group. If a bad revision then took the freed nodes, the
+//! evicted group would find none.
+// Test: `bad_rollout_begins_after_the_surge_eviction`.
 
 use std::time::Duration;
 
@@ -16,56 +17,63 @@ use crate::model::recovery::ROLLOUT_TOLERANCE;
 use crate::status::conditions::{PROGRESSING, STALLED, UPDATE_IN_PROGRESS, find, find_true};
 
 impl SurgeEvictions {
-    /// Returns the delay until the wait of a new template for a move can end, or `None` if its
-    /// rollout may begin. `conditions` are those of the set that has the new template.
-    // Test: `rollout_waits_only_for_a_move_whose_spare_has_its_nodes`.
+    /// Returns how long a new template must wait for a surge eviction before the next check, or
+    /// `None` if its rollout may begin. `conditions` belong to the set that has the new template.
+    // Test: `rollout_waits_only_for_a_surge_eviction_whose_surge_group_is_scheduled`.
     pub(crate) fn rollout_wait(
         &self,
         conditions: &[Condition],
         now: Timestamp,
     ) -> Option<Duration> {
-        if self.eviction_surge == 0 || self.wait.is_zero() || self.is_rolling {
-            return None;
-        }
-        // A spare that keeps failing is not worth the wait.
-        // Test: `fix_replaces_a_spare_that_cannot_start`.
+        // Stop waiting once the surge group's revision has been failing for a minute, because the
+        // new template may repair it.
+        // Test: `fix_replaces_a_surge_group_that_cannot_start`.
         let wait_ends_at = self
             .failing_since
             .and_then(|it| it.checked_add(ROLLOUT_TOLERANCE).ok());
-        if wait_ends_at.is_some_and(|time| time <= now) {
+        if wait_ends_at.is_some_and(|time| time <= now) || !self.may_delay(conditions, now) {
             return None;
         }
-        // The new template may be the repair, but one failed probe does not show a need for that.
+        let changed_at = self.template_changed_at(conditions).unwrap_or(now);
+        let expiry = self.until_expiry(changed_at, now)?;
+        let recoveries = self.groups.iter().filter_map(|it| it.newly_unready_until);
+        let recheck = until_next(recoveries.chain(wait_ends_at), now);
+        Some(recheck.map_or(expiry, |delay| delay.min(expiry)))
+    }
+
+    /// Returns whether a surge eviction may delay a rollout that has not begun. It may not if no
+    /// group serves or the set is stalled, because the new template may repair the set.
+    fn may_delay(&self, conditions: &[Condition], now: Timestamp) -> bool {
+        let has_surge_group = self.eviction_surge > 0 && !self.wait.is_zero();
+        // A group that has only just become unready still counts as serving.
         let mut groups = self.groups.iter();
         let is_serving =
             groups.any(|it| it.available_at.is_some() || it.newly_unready_until > Some(now));
         let is_stalled = find_true(conditions, STALLED).is_some() && !self.is_beside_failed_rollout;
-        if !is_serving || is_stalled {
-            return None;
-        }
-        // Moves that start after the edit do not count, or a pool upgrade could delay the rollout
-        // for hours. Test: `later_move_does_not_extend_the_wait_of_a_rollout`.
-        let since = self.edited_at(conditions).unwrap_or(now);
-        let lifetime = self.wait + self.expiry_delay();
-        let expiries = [self.start_of_leaving(now), self.start_of_returning(now)]
-            .into_iter()
-            .flatten()
-            .filter(|start| start.as_second() <= since.as_second())
-            .filter_map(|start| start.checked_add(lifetime).ok());
-        let expiry = until_next(expiries, now)?;
-        let recoveries = self.groups.iter().filter_map(|it| it.newly_unready_until);
-        Some(
-            until_next(recoveries.chain(wait_ends_at), now)
-                .map_or(expiry, |delay| delay.min(expiry)),
-        )
+        has_surge_group && !self.is_rolling && is_serving && !is_stalled
     }
 
-    /// Returns when the new template was applied, as far as the `conditions` show that yet.
+    /// Returns the delay until a surge eviction expires that began before the template changed at
+    /// `changed_at`. Later ones are ignored, or a node upgrade could delay a rollout for hours.
+    // Test: `later_surge_eviction_does_not_extend_the_wait_of_a_rollout`.
+    fn until_expiry(&self, changed_at: Timestamp, now: Timestamp) -> Option<Duration> {
+        let lifetime = self.wait + self.expiry_delay();
+        let expiries = [self.oldest_request(now), self.oldest_surge_group(now)]
+            .into_iter()
+            .flatten()
+            .filter(|start| start.as_second() <= changed_at.as_second())
+            .filter_map(|start| start.checked_add(lifetime).ok());
+        until_next(expiries, now)
+    }
+
+    /// Estimates when the new template was applied, from the transition times of the set's
+    /// `conditions`. Returns `None` if they do not show the change yet.
     ///
-    /// A move leaves `Progressing` false, and a new template makes it true. After a failed rollout
-    /// it is true already, and the wait ends `UpdateInProgress` instead.
-    // Test: `tag_is_corrected_while_the_spare_loads`.
-    fn edited_at(&self, conditions: &[Condition]) -> Option<Timestamp> {
+    /// A new template turns `Progressing` true, which a surge eviction does not. After a failed
+    /// rollout, `Progressing` is already true, but `UpdateInProgress` turns false when the wait
+    /// begins. So the later of the two transitions counts.
+    // Test: `tag_is_corrected_while_the_surge_group_loads`.
+    fn template_changed_at(&self, conditions: &[Condition]) -> Option<Timestamp> {
         if self.is_beside_failed_rollout {
             return None;
         }
@@ -76,10 +84,12 @@ impl SurgeEvictions {
         changes.map(|it| it.last_transition_time.0).max()
     }
 
-    /// Returns the start of the oldest move whose group still exists, if a spare has its nodes.
-    fn start_of_leaving(&self, now: Timestamp) -> Option<Timestamp> {
+    /// Returns the time of the oldest eviction request whose group still exists. Returns `None`
+    /// unless a surge group is scheduled.
+    fn oldest_request(&self, now: Timestamp) -> Option<Timestamp> {
         let with_nodes = self.groups.iter().filter(|group| {
-            group.is_settled || (group.marked_at.is_some() && group.leader.meta.is_terminating())
+            group.needs_no_capacity
+                || (group.marked_at.is_some() && group.leader.meta.is_terminating())
         });
         if count(with_nodes) <= self.desired {
             return None;
@@ -89,11 +99,13 @@ impl SurgeEvictions {
             .find_map(|group| group.marked_at)
     }
 
-    /// Returns the start of an Ordinal move whose evicted index has yet to return. Its mark has
-    /// gone with the old leader, so the creation of the spare takes its place.
-    fn start_of_returning(&self, now: Timestamp) -> Option<Timestamp> {
+    /// Returns when the oldest scheduled surge group was created, if an evicted Ordinal index has
+    /// yet to become available again. That time stands in for the eviction request, whose
+    /// annotation was deleted with the old leader.
+    fn oldest_surge_group(&self, now: Timestamp) -> Option<Timestamp> {
         let not_awaited = self.groups.iter().filter(|group| {
-            group.index < Some(self.desired) && (group.is_available(now) || group.is_late(now))
+            group.index < Some(self.desired)
+                && (group.is_available(now) || group.has_start_timed_out(now))
         });
         if count(not_awaited) >= self.desired {
             return None;
@@ -123,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn rollout_waits_only_for_a_move_whose_spare_has_its_nodes() {
+    fn rollout_waits_only_for_a_surge_eviction_whose_surge_group_is_scheduled() {
         for (groups, expected) in [
             ("ready@-99 loading", Some(101)),
             ("ready@-199 ready", Some(1)),
@@ -146,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn rollout_waits_for_an_evicted_index_unless_it_is_late_or_the_move_has_expired() {
+    fn rollout_waits_for_an_evicted_index_until_its_start_or_the_eviction_times_out() {
         for (groups, expected) in [
             ("gated ready loading", Some(101)),
             ("just-unschedulable ready loading", Some(101)),
@@ -168,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn later_move_does_not_extend_the_wait_of_a_rollout() {
+    fn later_surge_eviction_does_not_extend_the_wait_of_a_rollout() {
         let surge_evictions = with_surge_group(with_surge_eviction(1), "ready@-50 loading");
         for (edited_at, waits) in [(-49, true), (-50, true), (-51, false)] {
             let mut conditions = parse_conditions("Progressing=True");
@@ -179,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn rollout_that_has_begun_or_is_stalled_waits_for_no_move() {
+    fn rollout_that_has_begun_or_is_stalled_waits_for_no_surge_eviction() {
         let groups = "ready@0 loading";
         let rolling = with_surge_group(
             with_surge_eviction(1).patch(reporting(UPDATE_IN_PROGRESS)),

@@ -18,9 +18,9 @@ pub(crate) fn with_surge_eviction(replicas: u32) -> Builder<Lws> {
     demo().size(1).replicas(replicas).spec(policy)
 }
 
-/// Caches `set` with a leader for each word of `groups`, oldest first. A word is a state, which may
-/// be followed by the second of a mark: `ready@-30` was marked 30 seconds ago. An `unready` leader
-/// has been so for long, and a `loading` one was created 99 seconds ago.
+/// Caches `set` with a leader for each word of `groups`, oldest first. A word is a state,
+/// optionally with the second of an eviction request: `ready@-30` was requested 30 seconds ago. An
+/// `unready` leader has been unready for long, and a `loading` one was created 99 seconds ago.
 pub(crate) fn cluster(set: &Lws, eviction_surge: u32, groups: &str) -> Cache {
     let mut cache = Cache::default();
     cache.put(set.clone());
@@ -72,7 +72,7 @@ fn stage_of_first(set: &Lws, cache: &Cache) -> Option<SurgeEvictionStage> {
 }
 
 #[test]
-fn group_waits_until_it_has_a_spare_of_its_own_or_the_wait_is_over() {
+fn group_waits_until_it_has_its_own_surge_group_or_the_wait_is_over() {
     let waiting = |seconds| Some(Waiting(SignedDuration::from_secs(seconds)));
     for (eviction_surge, groups, expected) in [
         (0, "ready ready", Some(Unmarked)),
@@ -81,7 +81,7 @@ fn group_waits_until_it_has_a_spare_of_its_own_or_the_wait_is_over() {
         (0, "ready@-100 ready", Some(TimedOut)),
         (0, "ready@-199 ready", Some(TimedOut)),
         (0, "ready@-200 ready", Some(Unmarked)),
-        // Clock skew explains only the first of these marks.
+        // Clock skew can explain only the first of these future request times.
         (0, "ready@5 ready", waiting(105)),
         (0, "ready@3600 ready", Some(Unmarked)),
         (1, "ready@0 ready unready", waiting(100)),
@@ -90,7 +90,7 @@ fn group_waits_until_it_has_a_spare_of_its_own_or_the_wait_is_over() {
         (1, "ready@-100 ready ready", Some(Replaced)),
         // The last group is being scaled down.
         (0, "ready@0 ready ready", waiting(100)),
-        // The oldest valid mark of a serving group has the spare.
+        // The serving group with the oldest valid eviction request gets the surge group.
         (1, "ready@-1 ready@0 ready", Some(Replaced)),
         (1, "ready@0 ready@-1 ready", waiting(100)),
         (1, "ready@0 evicted@-1 ready", waiting(100)),
@@ -108,7 +108,7 @@ fn group_waits_until_it_has_a_spare_of_its_own_or_the_wait_is_over() {
 }
 
 #[test]
-fn newly_unready_group_moves_like_a_ready_one() {
+fn newly_unready_group_waits_for_a_surge_group_like_a_ready_one() {
     for (eviction_surge, groups, expected) in [
         (0, "busy", Unmarked),
         (1, "busy@-99 loading", Waiting(SignedDuration::from_secs(1))),
@@ -131,7 +131,7 @@ fn newly_unready_group_moves_like_a_ready_one() {
 }
 
 #[test]
-fn mark_of_a_short_wait_lasts_until_the_next_retry() {
+fn annotation_of_a_short_wait_lasts_until_the_next_retry() {
     let policy = json!({"disruptionPolicy": {"waitForReplacementSeconds": 1}});
     let set = with_surge_eviction(1).spec(policy).build();
     let stage = stage_of_first(&set, &cluster(&set, 1, "ready@-10"));
@@ -139,7 +139,7 @@ fn mark_of_a_short_wait_lasts_until_the_next_retry() {
 }
 
 #[test]
-fn no_group_waits_without_the_field_or_in_a_set_that_needs_its_user() {
+fn no_group_waits_without_the_field_or_in_a_set_that_needs_user_action() {
     let rolling = || with_surge_eviction(1).patch(reporting(UPDATE_IN_PROGRESS));
     for (set, waits) in [
         (demo().spec(json!({"disruptionPolicy": {}})), false),
@@ -204,7 +204,7 @@ fn no_group_waits_in_a_stopped_rollout_of_its_disaggregated_set() {
 }
 
 #[test]
-fn mark_names_a_drain_that_the_cache_does_not_show_yet() {
+fn annotation_records_a_drain_that_the_cache_does_not_show_yet() {
     let cache = cluster(&with_surge_eviction(1).build(), 0, "ready");
     let evict = |is_node_draining| {
         let request = EvictionRequest {
@@ -271,7 +271,7 @@ fn eviction_of_a_worker_marks_the_leader_and_waits_unless_it_is_urgent_or_a_dry_
 }
 
 #[test]
-fn refusal_says_that_the_spare_has_no_nodes() {
+fn refusal_says_that_the_surge_group_has_no_nodes() {
     let request = EvictionRequest {
         pod: key("demo-0"),
         ..EvictionRequest::default()
@@ -289,7 +289,11 @@ fn refusal_says_that_the_spare_has_no_nodes() {
         let EvictionDecision::Refuse(text) = decide(&request, &cache, NOW) else {
             panic!("the eviction does not wait");
         };
-        assert_eq!(text.contains("the spare has no nodes"), expected, "{text}");
+        assert_eq!(
+            text.contains("the surge group has no nodes"),
+            expected,
+            "{text}"
+        );
     }
 }
 

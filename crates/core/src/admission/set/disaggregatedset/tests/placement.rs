@@ -70,7 +70,7 @@ fn denies_exclusive_annotation_on_the_slice_topology() {
 }
 
 #[test]
-fn warns_if_min_available_keeps_a_slice_from_moving() {
+fn warns_if_min_available_prevents_draining_a_whole_slice() {
     let placement = json!({"type": "ExclusiveSlice", "topology": "rack"});
     for (policy, warnings) in [
         (json!({"minAvailable": 3}), 1),

@@ -105,7 +105,7 @@ fn warns_if_a_rollout_splits_or_merges_roles() {
         let warns = errors
             .warnings()
             .iter()
-            .any(|it| it.contains("can cost capacity"));
+            .any(|it| it.contains("can reduce availability"));
         assert_eq!(warns, expected, "{old} {new}");
     }
 }

@@ -46,8 +46,9 @@ pub(super) fn check_update(
     }
 }
 
-/// Denies replacing the controller whose Workload is used. Removing the reference stays allowed,
-/// because the garbage collector must do so to finish an orphaning deletion.
+/// Denies changing the controller reference of a LeaderWorkerSet that uses an owner's Workload.
+/// Removing the reference is allowed, because the garbage collector does that when it orphans the
+/// set.
 pub(in crate::admission) fn check_owner(
     new: &SubmittedMetadata,
     old: &LwsView<'_>,

@@ -89,7 +89,8 @@ impl PodGroupConfig {
         }
     }
 
-    /// Returns whether the effective policy is `gang`, which is the default only for groups.
+    /// Returns whether the effective policy is `gang`. That is the default only for a PodGroup that
+    /// covers one whole group.
     pub fn is_gang(&self) -> bool {
         let [basic, gang] = self
             .policy

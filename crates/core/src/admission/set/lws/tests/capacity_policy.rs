@@ -36,7 +36,7 @@ fn no_default_is_stored() {
 }
 
 #[test]
-fn scheduling_deadline_warns_if_no_group_can_yield() {
+fn scheduling_deadline_warns_if_no_group_can_be_reclaimed() {
     for (size, scheduling, expected) in [(2, None, 0), (1, None, 1), (2, Some(json!({})), 1)] {
         let object = spec(json!({
             "capacityPolicy": {"schedulingDeadlineSeconds": 300},

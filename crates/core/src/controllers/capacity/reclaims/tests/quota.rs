@@ -26,7 +26,7 @@ impl Namespace {
 }
 
 #[test]
-fn group_yields_its_quota_if_that_can_complete_another() {
+fn quota_is_reclaimed_if_that_can_complete_another_group() {
     for (groups, expected) in [
         (vec![2, 1], vec!["a-1"]),
         (vec![1, 1], vec![]),
@@ -46,7 +46,7 @@ fn sets_share_a_quota_even_without_a_common_device_or_node() {
 }
 
 #[test]
-fn gang_yields_only_for_quota() {
+fn gang_is_reclaimed_only_for_quota() {
     let gang = set("a").spec(json!({"scheduling": {}}));
     let mut namespace = Namespace::of(gang.clone(), &[2, 1]);
     assert!(namespace.reconcile(OVERDUE).is_empty());
@@ -89,7 +89,7 @@ fn group_that_cannot_serve_gives_its_quota_to_a_rejected_leader() {
 }
 
 #[test]
-fn volcano_gang_yields_the_quota_of_its_claims() {
+fn volcano_gang_is_reclaimed_for_the_quota_of_its_claims() {
     let set = over_quota(set("a"), "ReplicaFailure", "ClaimMissing");
     let mut namespace = Namespace::of(set, &[2, 2]);
     let claims = json!({"resourceClaims": [{"name": "c", "resourceClaimTemplateName": "t"}]});
@@ -104,11 +104,11 @@ fn volcano_gang_yields_the_quota_of_its_claims() {
 }
 
 #[test]
-fn group_yields_to_another_set_that_gets_no_quota_at_all() {
+fn group_is_reclaimed_for_another_set_that_gets_no_quota_at_all() {
     for (other, groups, expected) in [
         (rejecting_pods(set("b")), [0], vec!["a-1"]),
         (set("b"), [0], vec![]),
-        // The quota of both partial groups together completes neither.
+        // Even the quota of both partially scheduled groups together is too little for one group.
         (rejecting_pods(set("b")), [1], vec![]),
     ] {
         let namespace = Namespace::of(rejecting_pods(set("a")), &[3, 1]).and(other, &groups);
@@ -119,8 +119,8 @@ fn group_yields_to_another_set_that_gets_no_quota_at_all() {
 }
 
 #[test]
-fn rejected_leader_that_takes_the_freed_quota_yields_in_the_same_round() {
-    // In the second case, it does not hand the quota back to the set that has just yielded.
+fn rejected_leader_that_takes_the_freed_quota_is_reclaimed_in_the_same_round() {
+    // In the second case, the quota is not reclaimed for the set whose group was just reclaimed.
     for (groups, expected) in [([2, 0], vec!["a-1", "b-0"]), ([3, 0], vec![])] {
         let [a, b] = ["a", "b"].map(|name| rejecting_pods(set(name)));
         let mut namespace = Namespace::of(a, &groups)

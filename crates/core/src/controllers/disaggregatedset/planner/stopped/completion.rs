@@ -1,35 +1,38 @@
-//! Gives an old revision the roles that it lacks, if a stopped rollout has no complete revision.
+//! Scales up the roles that an old revision lacks, if a rollout is stopped and no revision serves
+//! with all roles.
 //!
-//! For example, the new prefill role is broken, and `maxUnavailable` has let the only old decode
-//! group go. The old prefill is ready, but the old revision does not serve until decode runs in it
-//! again.
+//! For example, the new prefill role is failing, and the rollout has already removed the only old
+//! decode group. The old prefill groups are ready, but cannot serve until the old decode role has a
+//! group again.
 // Test: `stalled_rollout_returns_retired_engines_to_the_old_revision`.
 
 use std::iter::zip;
 
 use super::running::{RunningRevision, RunningSlice};
 
-/// An old revision that would serve if it had groups of its *empty* roles: those with desired
-/// replicas of which it has a child, but no group.
+/// An old revision that would serve again if its *empty* roles were scaled up. An empty role has 0
+/// replicas in this revision, although the spec asks for some.
 pub(super) struct Completion<'a> {
     slice: &'a RunningSlice,
-    /// The position of the old revision.
+    /// The index of `old` in the slice's revisions.
     index: usize,
     old: &'a RunningRevision,
     empty_roles: Vec<usize>,
 }
 
 impl<'a> Completion<'a> {
-    /// Picks the longest-running revision that can be completed, unless one is complete. After a
-    /// rollback there is none, because the user has rejected the revisions after the target.
+    /// Picks the oldest revision that would serve if its missing roles were scaled up. Returns
+    /// `None` if a revision already serves with all roles. Never picks a revision that was rolled
+    /// back.
     // Test: `old_revision_gets_back_the_role_that_the_rollout_has_retired`.
     pub fn find(slice: &'a RunningSlice) -> Option<Self> {
         let is_complete = |revision: &RunningRevision| {
             slice.serves(revision) && empty_roles(slice, revision).is_empty()
         };
-        // Until the last write has been observed, a target that serves can seem incomplete, so
-        // nothing moves. Test: `old_revision_gets_no_role_back_until_the_last_write_is_observed`.
-        if !slice.is_settled() || slice.revisions.iter().any(is_complete) {
+        // Change nothing until the last replica change has been observed. Before that, a serving
+        // revision can appear to lack a role.
+        // Test: `old_revision_gets_no_role_back_until_the_last_write_is_observed`.
+        if !slice.is_observed() || slice.revisions.iter().any(is_complete) {
             return None;
         }
         zip(0.., &slice.revisions)
@@ -43,15 +46,15 @@ impl<'a> Completion<'a> {
             .find(|it| it.other_roles_are_ready() && it.fits_max_surge())
     }
 
-    /// Checks whether the old revision gets groups of `role`.
+    /// Checks whether `role` is to be scaled up from 0 in the old revision.
     pub fn adds(&self, role: usize) -> bool {
         self.empty_roles.contains(&role)
     }
 
-    /// Returns the next replicas of an empty role in each revision.
+    /// Returns each revision's next replicas of a role that the old revision gets back.
     ///
-    /// The target shrinks first, and the old revision grows in the next reconcile. So `maxSurge`
-    /// holds if a write fails, and the old groups find room on a full cluster.
+    /// The new revision shrinks first, and the old revision grows in the next reconcile. This
+    /// respects `maxSurge` if a write fails, and frees capacity on a full cluster.
     // Test: `paused_target_gives_up_at_most_one_group_while_its_router_is_down`.
     pub fn replicas(&self, role: usize) -> Vec<u64> {
         let has_shrunk = |role: &usize| self.target_replicas(*role) == self.kept(*role);
@@ -69,8 +72,8 @@ impl<'a> Completion<'a> {
         replicas
     }
 
-    /// Checks whether the old revision still runs, and lacks nothing but its empty roles. Otherwise
-    /// it would not serve with the added groups either.
+    /// Checks whether every old role that still has replicas has a ready group. Otherwise, adding
+    /// the missing roles would not make the revision serve.
     // Test: `old_revision_gets_back_the_role_that_the_rollout_has_retired`.
     fn other_roles_are_ready(&self) -> bool {
         let required = self.slice.required_roles(self.old);
@@ -78,7 +81,8 @@ impl<'a> Completion<'a> {
             .serves_with(required.filter(|role| !self.adds(*role)))
     }
 
-    /// Checks whether each empty role can have an old group next to those that the target keeps.
+    /// Checks whether `maxSurge` allows one more old group of each missing role, after the new
+    /// revision has shrunk.
     // Test: `old_revision_gets_back_the_role_that_the_rollout_has_retired`.
     fn fits_max_surge(&self) -> bool {
         self.empty_roles.iter().all(|&role| {
@@ -92,40 +96,43 @@ impl<'a> Completion<'a> {
         desired + self.slice.limits.get(role).map_or(0, |it| it.max_surge)
     }
 
-    /// Returns the groups of an empty role that stay in the target.
+    /// Returns how many groups the new revision keeps of a role that the old revision gets back.
     fn kept(&self, role: usize) -> u64 {
-        let needed = self.needed_by_broken_target(role);
+        let needed = self.needed_for_target_recovery(role);
         if self.slice.awaits_target {
             return needed;
         }
-        // The target may only be restarting a group, so it makes room for no more than one.
+        // The new revision is not known to be failing, so shrink it only enough for one old group
+        // to fit within `maxSurge`.
         // Test: `paused_target_gives_up_at_most_one_group_while_its_router_is_down`.
-        let capacity = self.ceiling(role).saturating_sub(1);
-        needed.max(self.target_replicas(role).min(capacity))
+        let below_ceiling = self.ceiling(role).saturating_sub(1);
+        needed.max(self.target_replicas(role).min(below_ceiling))
     }
 
-    /// Returns the groups of an empty role without which the target could not recover.
+    /// Returns how many groups of `role` a failing new revision must keep to be able to recover.
     // Tests: `old_revision_gets_back_the_role_that_the_rollout_has_retired`,
     // `old_revision_gets_the_role_that_was_scaled_up_from_0`.
-    fn needed_by_broken_target(&self, role: usize) -> u64 {
+    fn needed_for_target_recovery(&self, role: usize) -> u64 {
         let Some(target) = self.target() else {
             return 0;
         };
         let counts = target.role(role).unwrap_or_default();
-        // If another role of the target fails, that role shows when the target has recovered, so
-        // this role needs no group for that.
+        // If another new role has no ready group, that role will show when the revision recovers.
+        // This role may then be scaled to 0.
         let fails_elsewhere = self.slice.required_roles(target).any(|other| {
             let counts = target.role(other).unwrap_or_default();
             !self.adds(other) && counts.replicas > 0 && counts.ready == 0
         });
-        // A scale-up from 0 would have gone to the old revision if it had come after the stop.
+        // If the old revision's full size is 0, the role's new groups come from a scale-up and
+        // replaced no old group.
         let is_scale_up = self.old.role(role).unwrap_or_default().baseline() == 0;
         if fails_elsewhere && (is_scale_up || counts.committed > 0) {
             0
         } else if is_scale_up {
             counts.replicas.min(1)
         } else {
-            // The groups may be loading, and the rest of the target may only be waiting for them.
+            // Keep all groups, because they may still be starting, and the other new roles may be
+            // waiting for them.
             counts.replicas
         }
     }

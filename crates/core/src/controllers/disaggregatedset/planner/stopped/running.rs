@@ -1,18 +1,21 @@
-//! The revisions of a stopped slice: which of them serve, and which groups they lack.
+//! Determines which revisions of a slice serve and how many groups are missing, while its rollout
+//! is stopped.
 
 use crate::controllers::disaggregatedset::planner::state::ReplicaCounts;
 use crate::model::serving::revision_serves;
 
-/// The revisions of one slice. Every list has one entry per role, and each sub-role counts as one.
+/// The revisions of a slice whose rollout is stopped. In the per-role lists, each sub-role counts
+/// as a role.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RunningSlice {
     /// Desired replicas; `None` for a role that was removed from the spec.
     pub desired: Vec<Option<u64>>,
     /// The rollout limits of each role.
     pub limits: Vec<RunningLimits>,
-    /// The revisions that have children, longest-running first.
+    /// The revisions that have LeaderWorkerSets, oldest first.
     pub revisions: Vec<RunningRevision>,
-    /// The rollout is stopped by its target, which then counts as broken.
+    /// Whether the rollout stopped because the new revision is failing, lacks capacity or missed
+    /// its deadline.
     pub awaits_target: bool,
 }
 
@@ -28,32 +31,34 @@ pub struct RunningLimits {
 /// One revision of a [`RunningSlice`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RunningRevision {
-    /// It is the revision of the current spec.
+    /// Whether this is the revision of the current spec.
     pub is_target: bool,
     /// The groups of each role; `None` if the revision has no child for the role.
     pub roles: Vec<Option<ReplicaCounts>>,
 }
 
 impl RunningSlice {
-    /// Checks whether every role that `revision` requires has a ready group. Groups of the target
-    /// count only once they are committed.
+    /// Checks whether every role that `revision` requires has a ready group. New groups count only
+    /// after `minReadySeconds`.
     // Test: `target_grows_only_once_its_groups_are_committed`.
     pub fn serves(&self, revision: &RunningRevision) -> bool {
         revision.serves_with(self.required_roles(revision))
     }
 
-    /// Checks whether every ready group is committed, so that it is known which groups serve.
+    /// Checks whether the last replica change of every role has been observed. Until then, it is
+    /// unknown which groups serve.
     // Test: `scale_down_waits_until_the_last_write_is_observed`.
-    pub fn is_settled(&self) -> bool {
+    pub fn is_observed(&self) -> bool {
         let mut counts = self.revisions.iter().flat_map(|r| r.roles.iter().flatten());
         !counts.any(|counts| counts.has_unobserved_write())
     }
 
-    /// Returns the groups that `role` lacks over all revisions.
+    /// Returns how many groups must be added for `role` to reach its desired size over all
+    /// revisions.
     pub(super) fn missing_groups(&self, role: usize) -> u64 {
         let desired = self.desired.get(role).copied().flatten().unwrap_or(0);
         let needed = if self.is_added(role) {
-            self.new_name_share(desired)
+            self.added_role_size(desired)
         } else {
             desired
         };
@@ -64,9 +69,10 @@ impl RunningSlice {
         self.old_revisions().all(|old| old.role(role).is_none())
     }
 
-    /// Returns the part of an added role's `desired` groups that removed roles no longer cover.
-    // Test: `renamed_role_keeps_its_groups_and_its_new_name_only_its_share`.
-    fn new_name_share(&self, desired: u64) -> u64 {
+    /// Returns how many groups an added role should have now. The role may be a rename, so it grows
+    /// only in proportion to how far the removed roles have shrunk.
+    // Test: `renamed_role_keeps_its_groups_and_its_new_name_grows_only_in_proportion`.
+    fn added_role_size(&self, desired: u64) -> u64 {
         let mut share = desired;
         for (role, in_spec) in self.desired.iter().enumerate() {
             if in_spec.is_some() {
@@ -90,7 +96,8 @@ impl RunningSlice {
             .enumerate()
             .filter(move |(role, desired)| match desired {
                 _ if revision.is_target => **desired > Some(0),
-                // Once these groups are gone, the baseline falls to 0 too.
+                // A role that the spec scales to 0 is required only while it still has old
+                // replicas.
                 Some(0) => revision.role(*role).is_some_and(|old| old.replicas > 0),
                 Some(_) | None => revision.role(*role).is_some_and(|old| old.baseline() > 0),
             })
@@ -110,7 +117,8 @@ impl RunningSlice {
 }
 
 impl RunningRevision {
-    /// Checks whether there are `required` roles, and the revision serves if it needs only those.
+    /// Checks whether `required` is not empty and each of its roles has a ready group in this
+    /// revision.
     pub(super) fn serves_with(&self, required: impl Iterator<Item = usize>) -> bool {
         let has_group = |role| match self.role(role) {
             Some(counts) if self.is_target => counts.committed > 0,

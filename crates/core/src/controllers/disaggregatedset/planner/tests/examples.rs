@@ -1,4 +1,4 @@
-//! The worked examples of `docs/design/disaggregatedset.md` and of the planner's documentation.
+//! The examples in `docs/design/disaggregatedset.md` and in the planner's doc comments.
 
 use crate::controllers::disaggregatedset::planner::RolloutDecision::Blocked;
 use crate::testing::slice::{SliceModel, bootstrap, ordinary, ready, replicas};

@@ -1,4 +1,4 @@
-//! Rollouts whose new groups find no room.
+//! Rollouts whose new groups lack capacity.
 
 use std::iter::zip;
 
@@ -9,7 +9,7 @@ use crate::controllers::disaggregatedset::planner::{LeaderOnlyReadyGroups, StepK
 use crate::testing::slice::{SliceModel, ready, release_capacity, replicas};
 
 #[test]
-fn only_the_roles_without_a_ready_leader_give_way() {
+fn only_the_roles_without_a_ready_leader_release_their_capacity() {
     let mut slice = SliceModel::desired([3, 1])
         .surge_only(1)
         .old(replicas([3, 1]).ready([3, 0]))
@@ -56,7 +56,7 @@ fn old_groups_with_a_ready_leader_are_retired_only_down_to_the_floor() {
 }
 
 #[test]
-fn only_old_group_makes_room_for_several_smaller_ones_if_the_limits_let_it_go() {
+fn only_old_group_is_retired_for_several_smaller_ones_if_the_limits_allow_it() {
     let slice = SliceModel::desired([2, 2])
         .old(ready([1, 1]).baseline([1, 1]))
         .target(replicas([1, 1]));
@@ -76,7 +76,7 @@ fn only_old_group_makes_room_for_several_smaller_ones_if_the_limits_let_it_go() 
 }
 
 #[test]
-fn surge_group_gives_back_the_room_that_another_role_freed() {
+fn surge_group_releases_the_capacity_that_another_role_freed() {
     let with_target = |target| {
         SliceModel::desired([3, 3])
             .max_surge(1)
@@ -94,7 +94,7 @@ fn surge_group_gives_back_the_room_that_another_role_freed() {
     let pending = with_target(replicas([2, 2]).ready([1, 0]).unready_at_the_end());
     assert_eq!(pending.decision(), Blocked, "a node autoscaler sees it");
 
-    // The second role has the group that it is owed, but its last write is not observed yet.
+    // The second role has a ready new group, but its last replica change is not observed yet.
     let mut unobserved = with_target(replicas([2, 2]).ready([2, 1]));
     unobserved.roles[1].target.committed = 0;
     assert_eq!(unobserved.decision(), Blocked);

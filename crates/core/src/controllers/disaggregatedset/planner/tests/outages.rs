@@ -1,4 +1,4 @@
-//! Rollouts in which the limits of only some roles let all their groups go.
+//! Rollouts in which `maxUnavailable` covers all groups of some roles, but not of others.
 
 use crate::controllers::disaggregatedset::planner::RolloutDecision::Blocked;
 use crate::controllers::disaggregatedset::planner::needed_max_unavailable;
@@ -28,7 +28,7 @@ fn role_of_one_group_exceeds_max_surge_to_keep_another_role_serving() {
 }
 
 #[test]
-fn groups_within_max_surge_get_their_room_first() {
+fn groups_within_max_surge_get_capacity_first() {
     let slice = llm_d().old(ready([1, 1])).target(replicas([0, 1]));
     let mut not_yet_scheduled = slice.clone();
     not_yet_scheduled.has_role_awaiting_scheduler = true;
@@ -69,7 +69,7 @@ fn old_revision_outlasts_an_unready_group_while_the_target_does_not_serve() {
 }
 
 #[test]
-fn slice_stops_serving_only_once_waiting_cannot_bring_room() {
+fn slice_stops_serving_only_once_waiting_cannot_free_capacity() {
     let unscheduled = one_and_two().unschedulable_role(0).at_standstill();
     let mut queued = one_and_two().at_standstill();
     queued.has_queued_group = true;

@@ -212,7 +212,7 @@ fn template_change_and_scale_up_fit_into_replicas_plus_surge() {
 }
 
 #[test]
-fn any_resize_with_default_limits_needs_no_spare_capacity() {
+fn any_resize_with_default_limits_needs_no_extra_capacity() {
     for (_, mut rng) in seeds() {
         let [before, desired] = [(); 2].map(|()| [(); 3].map(|()| rng.u64(1..=8)));
         let capacity = u64::max(before.iter().sum(), desired.iter().sum());
@@ -238,7 +238,7 @@ fn renamed_role_stays_within_max_surge_and_max_unavailable() {
     }
 }
 
-/// Yields the seeds, more of them with `LWS_TEST_LEVEL=full`.
+/// Returns the seeds, more of them with `LWS_TEST_LEVEL=full`.
 fn seeds() -> impl Iterator<Item = (u64, Rng)> {
     let is_full = std::env::var("LWS_TEST_LEVEL").is_ok_and(|level| level == "full");
     let count = if is_full { 6_000 } else { 400 };

@@ -32,7 +32,7 @@ fn old_revision_without_ready_groups_retires_before_a_newer_one() {
 }
 
 #[test]
-fn target_grows_only_to_replace_the_active_revision() {
+fn target_grows_only_to_replace_the_retiring_revision() {
     let slice = SliceModel::desired([4])
         .surge_only(2)
         .old(ready([1]))

@@ -54,7 +54,7 @@ fn immediate_scale_up_does_not_start_a_renamed_role_at_its_full_size() {
 }
 
 #[test]
-fn immediate_scale_up_gives_back_the_room_that_another_role_freed() {
+fn immediate_scale_up_releases_the_capacity_that_another_role_freed() {
     let with_target = |target| {
         SliceModel::desired([8, 3])
             .immediate_scale_up()

@@ -35,7 +35,7 @@ fn unready_old_groups_are_kept_while_new_groups_are_unavailable() {
 }
 
 #[test]
-fn unready_old_groups_make_way_for_a_target_that_has_worked() {
+fn unready_old_groups_are_retired_for_a_target_that_has_been_available() {
     // The old revision has 4 replicas and the target 2.
     let with_ready = |old: u64, target: u64| {
         SliceModel::desired([4])

@@ -73,7 +73,7 @@ fn step_exceeds_only_the_limit_that_it_relaxes() {
         (Relax::AllFloorsByOne, [3, 4], [0, 0], Ok(())),
         (Relax::AllFloorsByOne, [2, 2], [0, 0], Err(Availability)),
         (Relax::AllFloorsByOne, [3, 3], [1, 1], Err(WrongKind)),
-        (Relax::BrokenRoles, [0, 0], [0, 0], Err(Availability)),
+        (Relax::NonServingRoles, [0, 0], [0, 0], Err(Availability)),
     ] {
         let step = ordinary().old(old).target(target);
         assert_eq!(check(&start(), &step, &[relax]), expected, "{step:?}");

@@ -7,13 +7,13 @@ use serde_json::json;
 
 use super::*;
 
-/// Builds a slice of two roles with one group each for every word:
+/// Builds one slice per word. Each has two roles of one group:
 ///
 /// - `empty` has no children.
 /// - `old` serves with the old revision, and `down` has lost a group of it.
 /// - `trial` has replaced its groups with new ones that do not serve.
-/// - `unscheduled` is like `trial`, but the new groups find no room. In `loading`, only one finds
-///   none.
+/// - `unscheduled` is like `trial`, but the new groups are unschedulable. In `loading`, only one of
+///   them is.
 /// - `ready` has new groups that serve, next to the old ones.
 /// - `updated` serves with the target alone, and `failed` has lost a group of it.
 fn slices(states: &str) -> Vec<Slice> {
@@ -28,7 +28,7 @@ fn slices(states: &str) -> Vec<Slice> {
                 .old(ready([0, 0]))
                 .target(broken)
                 .unschedulable_role(0),
-            "starved" => model
+            "unscheduled" => model
                 .old(ready([0, 0]))
                 .target(broken)
                 .unschedulable_role(0)
@@ -53,7 +53,7 @@ fn at_most(slices: usize) -> SlicePacing {
 }
 
 #[test]
-fn slices_wait_while_others_use_all_turns() {
+fn slices_wait_while_the_maximum_number_is_updating() {
     for (states, limit, waiting) in [
         ("old old old", 1, vec![1, 2]),
         ("old old old", 2, vec![2]),
@@ -75,18 +75,18 @@ fn slices_wait_while_others_use_all_turns() {
 }
 
 #[test]
-fn room_is_split_if_several_slices_hold_a_part_and_lack_the_rest() {
+fn capacity_is_split_if_several_slices_hold_a_part_and_lack_the_rest() {
     for (states, expected) in [
-        ("starved starved old", true),
-        ("starved old", false),
-        ("starved trial", false),
+        ("unscheduled unscheduled old", true),
+        ("unscheduled old", false),
+        ("unscheduled trial", false),
     ] {
         assert_eq!(have_split_capacity(&slices(states)), expected, "{states}");
     }
 }
 
 #[test]
-fn slice_that_cannot_serve_needs_no_turn_unless_the_target_is_on_trial() {
+fn slice_that_is_down_ignores_the_limit_unless_the_target_serves_nowhere_yet() {
     for (states, waiting) in [
         ("down down down", vec![]),
         ("old down down", vec![0]),
@@ -156,14 +156,14 @@ fn missed_deadline_stops_a_slice_until_its_new_groups_are_ready() {
 }
 
 #[test]
-fn missed_deadline_does_not_stop_a_revision_that_serves_and_only_lacks_room() {
+fn missed_deadline_does_not_stop_a_revision_that_serves_and_only_lacks_capacity() {
     let pacing = SlicePacing {
         awaits_target: true,
         ..SlicePacing::default()
     };
     for (states, is_stopped) in [
-        ("starved updated", false),
-        ("starved failed", true),
+        ("unscheduled updated", false),
+        ("unscheduled failed", true),
         ("loading updated", true),
     ] {
         let concurrency = SliceConcurrency::decide(&slices(states), pacing);

@@ -209,7 +209,7 @@ fn exceeding_max_unavailable_emits_an_event() {
 }
 
 #[test]
-fn making_room_emits_an_event() {
+fn releasing_capacity_emits_an_event() {
     let slice = SliceModel::desired([3, 3])
         .max_surge(1)
         .old(ready([2, 2]))

@@ -134,7 +134,7 @@ fn rollout_continues_from_the_size_to_which_the_slice_was_scaled() {
 }
 
 #[test]
-fn renamed_role_keeps_its_groups_and_its_new_name_only_its_share() {
+fn renamed_role_keeps_its_groups_and_its_new_name_grows_only_in_proportion() {
     for (desired, expected) in [(4, 2), (8, 4)] {
         let model = SliceModel::desired([4, 4, 4])
             .old(ready([2, 2, 0]))
@@ -170,7 +170,7 @@ fn broken_surge_group_does_not_take_the_place_of_one_that_serves() {
 }
 
 #[test]
-fn floor_is_restored_only_in_a_serving_revision_and_once_the_slice_has_settled() {
+fn floor_is_restored_only_in_a_serving_revision_and_once_writes_are_observed() {
     let broken = surging([4]).old(replicas([4])).target(replicas([1]));
     assert_eq!(paused(broken.scaled_to([5])), [4, 1], "nothing serves");
 
@@ -266,7 +266,7 @@ fn old_revision_above_the_desired_size_shrinks_even_if_the_target_records_that_s
 }
 
 #[test]
-fn resumed_rollout_still_makes_room_for_several_smaller_groups() {
+fn resumed_rollout_still_frees_capacity_for_several_smaller_groups() {
     let model = SliceModel::desired([2])
         .old(ready([1]).baseline([1]))
         .target(replicas([1]))
@@ -309,7 +309,12 @@ fn old_revision_gets_the_role_that_was_scaled_up_from_0() {
         ("both", 1, replicas([1, 1]), [1, 1, 1, 0]),
         ("some", 4, replicas([1, 2]).ready([0, 2]), [1, 4, 1, 0]),
         ("engines", 4, replicas([1, 4]).ready([1, 0]), [1, 3, 1, 1]),
-        ("no room", 1, replicas([1, 1]).ready([1, 0]), [1, 0, 1, 1]),
+        (
+            "no capacity",
+            1,
+            replicas([1, 1]).ready([1, 0]),
+            [1, 0, 1, 1],
+        ),
         ("nothing", 1, ready([1, 1]), [1, 0, 1, 1]),
     ] {
         let model = SliceModel::desired([1, engines])

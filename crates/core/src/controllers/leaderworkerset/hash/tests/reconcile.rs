@@ -137,7 +137,7 @@ fn deployment_is_paused_only_while_it_has_old_groups() {
 }
 
 #[test]
-fn paused_set_shrinks_its_idle_replica_set_before_its_deployment() {
+fn paused_set_shrinks_its_unready_replica_set_before_its_deployment() {
     let mut snapshot = paused_halfway();
     Arc::make_mut(&mut snapshot.lws).spec.replicas = Some(2);
     let pausing = reconcile(&snapshot);
@@ -160,7 +160,7 @@ fn paused_set_shrinks_its_idle_replica_set_before_its_deployment() {
 }
 
 #[test]
-fn idle_replica_set_shrinks_only_once_kubernetes_has_distributed_the_replicas() {
+fn unready_replica_set_shrinks_only_once_kubernetes_has_distributed_the_replicas() {
     for (generation, old_replicas, shrinks) in [(1, 2, true), (2, 2, false), (1, 3, false)] {
         let mut snapshot = paused_halfway();
         Arc::make_mut(&mut snapshot.lws).spec.replicas = Some(2);

@@ -148,7 +148,7 @@ fn replacement_waits_only_for_the_group_that_it_replaces() {
 }
 
 #[test]
-fn group_whose_place_is_vacant_gets_a_replacement() {
+fn group_whose_slot_is_vacant_gets_a_replacement() {
     let failed = hash_leader("a")
         .terminating()
         .metadata(serde_json::json!({"finalizers": ["foregroundDeletion"]}))
@@ -165,7 +165,7 @@ fn group_whose_place_is_vacant_gets_a_replacement() {
 }
 
 #[test]
-fn surge_place_counts_as_vacant_only_during_a_rollout() {
+fn surge_slot_counts_as_vacant_only_during_a_rollout() {
     // The revision of one leader, and the replicas of an old ReplicaSet.
     for (revision, old_replicas, expected) in [(REVISION, 0, "d"), ("r0", 0, ""), (REVISION, 1, "")]
     {
@@ -251,9 +251,9 @@ fn leader_removed_from_its_replica_set_is_replaced() {
 }
 
 #[test]
-fn each_yielded_group_blocks_one_leader() {
-    let (live, leaving) = (admitted("yielded"), terminating("yielded"));
-    let held_by_finalizer = hash_leader("yielded")
+fn each_reclaimed_group_blocks_one_leader() {
+    let (live, leaving) = (admitted("reclaimed"), terminating("reclaimed"));
+    let held_by_finalizer = hash_leader("reclaimed")
         .terminating()
         .phase("Failed")
         .metadata(serde_json::json!({"finalizers": ["example.com/job"]}))
@@ -281,7 +281,7 @@ fn each_yielded_group_blocks_one_leader() {
             min_ready: 3,
             stuck: [].into(),
             policy,
-            reclaimed: [("yielded", REVISION)].into(),
+            reclaimed: [("reclaimed", REVISION)].into(),
             unreplaced: &[],
         };
         let decisions: Vec<_> = start_decisions(&input, |_| false)
@@ -326,7 +326,7 @@ fn failed_old_group_is_replaced_while_the_rollout_is_stuck() {
 }
 
 #[test]
-fn yield_delays_only_a_leader_of_its_revision() {
+fn reclaim_delays_only_a_leader_of_its_revision() {
     let pods = [
         gated("new", 1),
         labeled(gated("old", 2), label::REVISION, "r0"),
@@ -339,7 +339,7 @@ fn yield_delays_only_a_leader_of_its_revision() {
             max_groups: 2,
             min_ready: 1,
             stuck: [].into(),
-            reclaimed: [("yielded", revision)].into(),
+            reclaimed: [("reclaimed", revision)].into(),
             ..one_replica(&pods, &[])
         };
         assert_eq!(

@@ -1,4 +1,4 @@
-//! The floor of a rollback, which is lowered so that failed groups can go.
+//! In a rollback, fewer groups must stay available, so that failed groups can be deleted.
 
 use serde_json::{Value, json};
 
@@ -81,7 +81,7 @@ fn rollback_lowers_the_floor_if_only_the_restored_revision_has_ready_groups() {
 }
 
 #[test]
-fn rollback_removes_failed_groups_for_a_restored_one_that_has_no_room() {
+fn rollback_removes_failed_groups_for_a_restored_one_that_lacks_capacity() {
     for (pods, unschedulable, expected) in [
         ("1 unready, 1 unready-outdated", 0, json!(4)),
         ("1 unready, 1 unready-outdated", 1, json!("25%")),

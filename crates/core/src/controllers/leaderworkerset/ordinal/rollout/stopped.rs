@@ -1,9 +1,10 @@
-//! Chooses the replicas and partition of the leader StatefulSet while its rollout is
-//! stopped.
+//! Chooses the replicas and partition of the leader StatefulSet while its rollout is paused or past
+//! its deadline.
 //!
 //! A StatefulSet creates a leader below the partition from the last revision that was completely
-//! rolled out. So a scale-up uses that revision if it raises the partition too. Updated groups that
-//! end up below the partition keep running, but return on the old revision if they fail.
+//! rolled out. So raising the partition with a scale-up adds groups of that old revision. Updated
+//! groups that end up below the partition keep running, but restart on the old revision if they
+//! fail.
 
 use super::{
     GroupState, GroupStates, Rollout, RolloutStep, StsState, count, count_except, first_accepted,
@@ -11,14 +12,16 @@ use super::{
 use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::controllers::leaderworkerset::stop::NewGroups;
 
-/// Returns the next step of a stopped rollout. It exposes no old group.
+/// Returns the next replicas and partition of a rollout that is paused or past its deadline. The
+/// partition stays above all old groups, so none is replaced.
 pub(crate) fn next_step(
     limits: RolloutLimits,
     current: StsState,
     template_changed: bool,
     groups: &GroupStates,
 ) -> RolloutStep {
-    // Groups that were added during the stop are capacity that the rollout must preserve later.
+    // Count groups that were added while the rollout was stopped among those that it must preserve
+    // when it resumes.
     let ready = count(groups, 0..u32::MAX, |group| group.is_ready);
     let recorded = current.baseline.unwrap_or(current.desired_replicas);
     let baseline = limits.raise_baseline(recorded, ready);
@@ -47,7 +50,8 @@ pub(crate) fn next_step(
     }
 }
 
-/// Counts the updated groups. A missing group at or above the partition is about to be one.
+/// Counts the groups of the new revision. A missing group at or above the partition counts too,
+/// because it will be created from the new template.
 pub(crate) fn new_groups(current: StsState, groups: &GroupStates) -> NewGroups {
     let missing = count_except(groups, current.partition..current.replicas, |_| true);
     NewGroups {
@@ -63,7 +67,8 @@ struct StoppedRollout<'a> {
 }
 
 impl StoppedRollout<'_> {
-    /// Returns whether a scale-up uses the new revision. It has to be the only one that serves.
+    /// Returns whether a scale-up adds groups of the new revision. It does if only the new revision
+    /// has ready groups.
     // Test: `paused_rollout_adds_new_groups_only_if_the_old_revision_is_down`.
     fn adds_new_groups(self) -> bool {
         let old_serves = count(
@@ -81,8 +86,9 @@ impl StoppedRollout<'_> {
         if current.desired_replicas == desired {
             return rollout.replicas.max(desired);
         }
-        // An unready surge group must not take the place of a desired one, so `maxSurge` is used to
-        // make up for unready groups. Test: `stalled_rollout_replaces_nothing_and_adds_old_groups`.
+        // Unready new groups must not count towards the desired replicas. So add groups, up to
+        // `maxSurge`, to make up for them.
+        // Test: `stalled_rollout_replaces_nothing_and_adds_old_groups`.
         let needed = if adds_new {
             desired
         } else {
@@ -104,8 +110,8 @@ impl StoppedRollout<'_> {
         count(groups, 0..end, |group| group.is_updated && !group.is_ready).saturating_add(missing)
     }
 
-    /// Returns the lowest partition that is above every old group, including those that have yet
-    /// to be created. As many updated groups as possible then keep their revision if they fail.
+    /// Returns the lowest partition that is above every old group, including those not created yet.
+    /// Keeping it low lets updated groups restart on the new revision if they fail.
     fn partition(self, replicas: u32, adds_new: bool) -> u32 {
         if replicas > self.rollout.replicas && !adds_new {
             return replicas;

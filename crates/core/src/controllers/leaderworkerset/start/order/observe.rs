@@ -1,7 +1,7 @@
-//! Reads the [`StartOrder`] of a rollout from the cache.
+//! Reads the [`StartOrder`], which limits how many new groups start at once, from the cache.
 //!
-//! A standby manager that takes over while its watch of pods lags can start too many groups. If
-//! they block each other, `schedulingDeadlineSeconds` makes one yield.
+//! After a leader election, a lagging pod cache can make the new manager start too many groups. If
+//! they block each other, lws deletes one after `schedulingDeadlineSeconds`.
 
 use std::collections::BTreeSet;
 
@@ -20,20 +20,20 @@ use crate::policies::capacity::{Lack, Shortage};
 use crate::resources::requests::devices;
 use crate::status::conditions::{UPDATE_IN_PROGRESS, find_true};
 
-/// A leader that is bound this soon after the start of a rollout did not wait for an old pod's
-/// node.
+/// If a leader is bound within this time of the start of a rollout, its node was already free.
 const IMMEDIATE_BINDING: SignedDuration = SignedDuration::from_secs(2);
 
 impl StartOrder {
-    /// Returns `None` unless `lws` runs the new groups of a rollout that has an order.
+    /// Returns the state that orders the starts of new groups. Returns `None` unless `lws` is in a
+    /// rollout with both `maxSurge` and `maxUnavailable` above 0.
     pub fn observe(lws: &Lws, cache: &Cache) -> Option<Self> {
         let limits = RolloutLimits::from_spec(&lws.spec).ok()?;
         if !has_surge_and_unavailable(lws, limits, cache) {
             return None;
         }
         let template = NewTemplate::observe(lws, cache)?;
-        let scope =
-            Scope::of_slice(lws, cache).or_else(|| Scope::of_set(lws, limits, &template, cache))?;
+        let scope = RolloutScope::of_slice(lws, cache)
+            .or_else(|| RolloutScope::of_set(lws, limits, &template, cache))?;
         let groups = template.groups(lws, cache);
         Some(Self {
             freed: scope.freed,
@@ -50,7 +50,8 @@ impl StartOrder {
     }
 }
 
-/// Returns whether both limits are above 0, for `lws` or for one of its sub-roles.
+/// Returns whether `maxSurge` and `maxUnavailable` are both above 0, for `lws` or for one of its
+/// sub-roles.
 // Test: `limits_of_sub_roles_override_those_of_their_child`.
 fn has_surge_and_unavailable(lws: &Lws, limits: RolloutLimits, cache: &Cache) -> bool {
     let roles = parent(lws, cache).map_or(&[][..], |ds| &ds.spec.roles);
@@ -75,15 +76,16 @@ fn parent<'a>(child: &Lws, cache: &'a Cache) -> Option<&'a Ds> {
     Some(&**ds).filter(|ds| child.meta.is_controlled_by(&ds.meta.uid))
 }
 
-/// The fields of a [`StartOrder`] that depend on the kind of set that rolls out.
-struct Scope {
+/// The fields of a [`StartOrder`] that are computed differently for the rollout of a
+/// LeaderWorkerSet and that of a DisaggregatedSet.
+struct RolloutScope {
     freed: u32,
     reused_indexes: u32,
     role_limit: Option<(u32, Box<str>)>,
 }
 
-impl Scope {
-    /// Returns the rollout within a LeaderWorkerSet, if one runs.
+impl RolloutScope {
+    /// Describes the LeaderWorkerSet's own rollout, or returns `None` if it has none.
     fn of_set(
         lws: &Lws,
         limits: RolloutLimits,
@@ -94,8 +96,9 @@ impl Scope {
         let (workload, has_surge_indexes) = match identity {
             GroupIdentity::Ordinal => {
                 let sts = cache.stateful_set(lws.key())?;
-                // A move is not a rollout, so its spares must not delay the recovery of a group.
-                // Test: `spare_groups_delay_no_recovery`.
+                // Surge groups that were added for an eviction do not indicate a rollout. Ignore
+                // them, so that they do not delay the restart of a failed group.
+                // Test: `surge_groups_of_an_eviction_delay_no_recovery`.
                 let is_surge_eviction = state::surge_eviction_replicas(&sts.meta) > 0;
                 (
                     &sts.meta,
@@ -105,15 +108,17 @@ impl Scope {
             GroupIdentity::Hash => (&cache.deployment(lws.key())?.meta, false),
         };
         let old = template.old_groups(lws, cache);
-        // Surge indexes outlast the old groups, and could still take the room of a desired index.
+        // Keep ordering the starts until the surge groups are gone too, because they could still
+        // take the capacity of a desired group.
         // Test: `surge_indexes_keep_their_order_after_the_last_old_group`.
         if old == 0 && !has_surge_indexes {
             return None;
         }
         let size = match state::rollout_baseline(workload) {
             Some(baseline) if old > limits.user_partition => baseline.min(limits.desired_replicas),
-            // A rollout can stay at its partition for days, so the groups of a scale-up then start
-            // at once. Test: `scale_up_does_not_wait_for_a_rollout_that_has_reached_its_partition`.
+            // A rollout can stay at the user's partition for days. So let the groups of a scale-up
+            // start at once in that state.
+            // Test: `scale_up_does_not_wait_for_a_rollout_that_has_reached_its_partition`.
             _ => limits.desired_replicas,
         };
         Some(Self {
@@ -126,7 +131,8 @@ impl Scope {
         })
     }
 
-    /// Returns the rollout of a DisaggregatedSet's slice, if `child` has its target revision.
+    /// Describes the rollout of the DisaggregatedSet slice that `child` belongs to. Returns `None`
+    /// without a rollout, or if `child` is not of the new revision.
     fn of_slice(child: &Lws, cache: &Cache) -> Option<Self> {
         let shares = |key, other: &Lws| other.meta.label(key) == child.meta.label(key);
         let (new, old): (Vec<&Lws>, Vec<&Lws>) = cache
@@ -151,7 +157,8 @@ impl Scope {
     }
 }
 
-/// Returns the groups of `child` that take the place of groups of the `old` children of its slice.
+/// Counts the groups of `child` for which the `old` children of the same role have already freed
+/// capacity.
 fn freed_by_role(child: &Lws, old: &[&Lws], cache: &Cache) -> u32 {
     let role = child.meta.label(ds_label::ROLE);
     let replaced = || {
@@ -169,20 +176,21 @@ fn freed_by_role(child: &Lws, old: &[&Lws], cache: &Cache) -> u32 {
     size.saturating_sub(remaining)
 }
 
-/// Returns whether a new child lacks groups. One that has them all may be waiting for another role
-/// to catch up.
+/// Returns whether a new child of a DisaggregatedSet still needs capacity for its groups. A child
+/// whose groups are all ready needs none, because it may be waiting for another role to catch up.
 // Test: `role_waits_neither_for_one_that_is_ready_nor_for_another_slice`.
 fn needs_capacity(child: &Lws, old: &[&Lws], cache: &Cache) -> bool {
     match child.spec.replicas() {
-        // The children are scaled one after the other, so its first groups are about to follow.
-        // Test: `role_leaves_the_room_of_one_that_has_yet_to_be_scaled_up`.
+        // A child at 0 replicas needs capacity if its role has already freed some, because it is
+        // about to be scaled up.
+        // Test: `role_leaves_the_capacity_of_one_that_has_yet_to_be_scaled_up`.
         0 => freed_by_role(child, old, cache) > 0,
         replicas => child.status.ready_replicas < replicas,
     }
 }
 
-/// Returns whether a child runs the latest ControllerRevision of its DisaggregatedSet. The age of
-/// the children cannot tell, because a rollback returns to older ones.
+/// Returns whether `child` runs the latest ControllerRevision of its DisaggregatedSet. The newest
+/// child is not always the target, because a rollback returns to older children.
 // Test: `groups_of_an_old_child_recover_in_any_order`.
 fn has_target_revision(child: &Lws, cache: &Cache) -> bool {
     let (Some(ds), Some(owner)) = (child.meta.ds_key(), &child.meta.controller_ref) else {
@@ -196,19 +204,22 @@ fn has_target_revision(child: &Lws, cache: &Cache) -> bool {
         .is_some_and(|latest| state::content_hash(&latest.meta) == Some(hash))
 }
 
-/// Returns how many groups of `child` may be past the gate without taking the room of the `other`
-/// role of its revision.
+/// Returns how many groups of `child` may start without taking capacity that the `other` role
+/// needs.
 ///
-/// A pending group takes whichever room is freed next. That does no harm if its own role can free
-/// as much, and old roles are scaled down in proportion. So `child` may reach the fraction that the
-/// other role frees next. For example, 2 of 8 new prefill groups are placed, with
-/// `maxUnavailable: 2`. Prefill frees 4/8 next, so 2 of 4 decode groups may start.
-// Test: `role_does_not_take_the_room_that_another_frees`.
+/// A pending group takes whichever capacity is freed next, and old roles are scaled down in
+/// proportion. So `child` may start the same fraction of its groups as the other role will have
+/// freed after its next step.
+///
+/// For example, 2 of 8 new prefill groups are scheduled, with `maxUnavailable: 2`. Prefill frees
+/// 4/8 next, so 2 of 4 decode groups may start.
+// Test: `role_does_not_take_the_capacity_that_another_frees`.
 fn limit_from_role(child: &Lws, other: &Lws, cache: &Cache) -> Option<u32> {
     let template = NewTemplate::observe(other, cache);
     let groups = template.map_or_else(Vec::new, |template| template.groups(other, cache));
     let placed = StartedGroups::count(other, &groups, cache).placed;
-    // Nothing more is freed until the revision serves, for which each role needs one group.
+    // If the other role has no scheduled group, allow only one group. No more capacity is freed
+    // until every role of the new revision serves.
     if placed == 0 {
         return Some(1);
     }
@@ -223,8 +234,8 @@ fn limit_from_role(child: &Lws, other: &Lws, cache: &Cache) -> Option<u32> {
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct NewTemplate {
     revision: Box<str>,
-    /// Kubernetes' own label for the template, if its value is known. It also changes with
-    /// `kubectl rollout restart`, which leaves the revision as it is.
+    /// The `controller-revision-hash` or `pod-template-hash` label, if its value is known. Unlike
+    /// `revision`, it also changes with `kubectl rollout restart`.
     hash: Option<(&'static str, Box<str>)>,
 }
 
@@ -267,7 +278,7 @@ impl NewTemplate {
         self.matches(|key| leader.meta.label(key))
     }
 
-    /// Returns the new groups that have not [ended](Placement::Ended).
+    /// Returns the groups of the new template, except those that are terminating or have exited.
     fn groups(&self, lws: &Lws, cache: &Cache) -> Vec<Members> {
         cache
             .leaders_of(lws.key())
@@ -282,14 +293,16 @@ impl NewTemplate {
         leaders.filter(|leader| !self.describes(leader) && GroupView::of_leader(leader).is_active())
     }
 
-    /// Counts the old groups that the workload keeps. A failed one counts even while it has no
-    /// leader, because its room is not free for a new group.
+    /// Counts the old groups that the StatefulSet or Deployment still maintains. A failed group
+    /// counts even while its leader is missing, because its replacement will need the same
+    /// capacity.
     // Test: `failed_group_recovers_ahead_of_the_new_groups_that_wait`.
     fn old_groups(&self, lws: &Lws, cache: &Cache) -> u32 {
         let existing = count(self.old_leaders(lws, cache));
         match lws.spec.group_identity() {
             GroupIdentity::Ordinal => {
-                // Below the partition, a leader is recreated from the old template.
+                // Count the missing leaders below the partition as old, because they are recreated
+                // from the old template.
                 let partition = match cache.stateful_set(lws.key()) {
                     Some(sts) if !sts.has_one_revision() => sts.partition.min(sts.replicas),
                     _ => 0,
@@ -317,10 +330,10 @@ impl NewTemplate {
     }
 }
 
-/// The numbers of a rollout's new groups that are past the gate.
+/// Counts of a rollout's new groups whose scheduling gate has been removed.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(super) struct StartedGroups {
-    /// The groups that no other group has to wait for, usually because they have their nodes.
+    /// The groups that delay no later group, usually because they are scheduled.
     pub placed: u32,
     /// The groups that still need nodes.
     pub pending: u32,
@@ -337,9 +350,9 @@ impl StartedGroups {
             match group.placement(lws) {
                 Placement::Ended | Placement::Gated => {}
                 Placement::Placed | Placement::Queued => counts.placed += 1,
-                // The bound pods of this group keep its other pods from the free room. The next
-                // group can use that room, so it does not wait.
-                // Test: `no_group_waits_for_one_whose_bound_pods_keep_it_from_free_room`.
+                // This group's bound pods restrict where its other pods can go, for example by pod
+                // affinity. The next group could use other nodes, so do not make it wait.
+                // Test: `no_group_waits_for_one_whose_bound_pods_keep_it_from_free_capacity`.
                 Placement::Unschedulable
                     if shortage.as_ref().is_some_and(Shortage::is_confined) => {}
                 Placement::AwaitingLeader => awaiting_leader += 1,
@@ -366,16 +379,18 @@ impl StartedGroups {
     }
 }
 
-/// Returns whether the rollout began on a cluster that was not full.
+/// Returns whether the cluster had free capacity when the rollout began, judging by a leader that
+/// was bound at once.
 ///
-/// With `startupPolicy: LeaderReady`, a group asks for most of its room only once its leader has
-/// loaded. Always waiting for that would cancel the surge. Never waiting would let the leaders take
-/// the nodes of each other's workers.
+/// With `startupPolicy: LeaderReady`, workers are created only once their leader is ready. On a
+/// full cluster, the next group must wait for those workers, or its leader could take their nodes.
+/// With free capacity, waiting would only slow the rollout.
 // Test: `loading_leader_delays_the_next_group_only_on_a_full_cluster`.
 fn had_free_capacity(lws: &Lws, groups: &[Members]) -> bool {
     let began = match find_true(&lws.status.conditions, UPDATE_IN_PROGRESS) {
         Some(updating) => Some(updating.last_transition_time.0),
-        // The child of a DisaggregatedSet is created for its rollout.
+        // A DisaggregatedSet creates a new child for each rollout, so use the child's creation
+        // time.
         None => lws.meta.creation_timestamp,
     };
     let is_immediate = |group: &Members| match (began, group.leader.conditions.scheduled_at()) {
@@ -385,8 +400,9 @@ fn had_free_capacity(lws: &Lws, groups: &[Members]) -> bool {
     groups.iter().any(is_immediate) && leader_needs_worker_capacity(lws)
 }
 
-/// Returns whether the leader requests every kind of device that the workers do. Otherwise it
-/// finds a node on a full cluster too, and its binding says nothing about spare room.
+/// Returns whether the leader requests every kind of device that the workers request. A leader
+/// without devices finds a node even on a full cluster, so its binding does not indicate free
+/// capacity.
 fn leader_needs_worker_capacity(lws: &Lws) -> bool {
     let template = &lws.spec.leader_worker_template;
     let leader = devices(template.leader_template());

@@ -1,7 +1,7 @@
-//! Keeps leaders that only wait from using the quota that other groups need.
+//! Keeps gated leaders from using the quota that other groups need.
 //!
-//! A gated leader counts against a ResourceQuota, and so does its claim. Such a leader is therefore
-//! deleted, and [denied](LeaderDenial) when its workload creates it again.
+//! A gated leader counts against a ResourceQuota, and so does its ResourceClaim. So lws deletes
+//! that leader, and the pod webhook [denies](LeaderDenial) its recreation.
 
 use jiff::Timestamp;
 use lws_api::names::label;
@@ -35,8 +35,9 @@ fn lacks_startable_leader(lws: &Lws, cache: &Cache) -> bool {
     })
 }
 
-/// Returns whether `lws` has yielded while a set that takes part in yielding exceeds a quota.
-// Test: `replacement_of_a_yielded_group_is_denied_while_a_quota_is_exceeded`.
+/// Returns whether lws has deleted a group of `lws` to reclaim capacity, and a set in the namespace
+/// with `schedulingDeadlineSeconds` still exceeds a quota.
+// Test: `replacement_of_a_reclaimed_group_is_denied_while_a_quota_is_exceeded`.
 pub(crate) fn has_reclaimed_quota(lws: &Lws, cache: &Cache) -> bool {
     reclaims::read(lws).is_some_and(|status| !status.groups.is_empty())
         && cache
@@ -44,12 +45,13 @@ pub(crate) fn has_reclaimed_quota(lws: &Lws, cache: &Cache) -> bool {
             .any(|set| set.exceeds_quota() && reclaims::deadline(set).is_some())
 }
 
-/// The pod webhook's denial of leaders that would only wait, and use quota that others need.
+/// The new leaders that the pod webhook must deny, because they would stay gated and use quota that
+/// other groups need.
 #[derive(Clone, Debug, Default)]
 pub struct LeaderDenial {
-    /// The template of a rollout whose next group waits for its order.
+    /// The template to deny, while the next group of its rollout has to wait for earlier groups.
     in_order: Option<NewTemplate>,
-    /// The revisions of the groups that have yielded their quota.
+    /// The revisions to deny, because lws deleted one of their groups to reclaim its quota.
     reclaimed: Vec<String>,
 }
 
@@ -61,8 +63,9 @@ impl LeaderDenial {
             let groups = reclaims::in_round(lws, now);
             denial.reclaimed = groups.map(|group| group.revision.clone()).collect();
         }
-        // If the next group may start, or a started one lacks a volume and can be overtaken, a
-        // missing leader may be the only one that can use the room.
+        // Deny new leaders only if they would stay gated. If the next group may start, or may pass
+        // a group that lacks a volume, a missing leader may be the only one that can use the
+        // capacity.
         // Test: `only_a_new_leader_that_would_wait_and_is_retried_is_denied`.
         if is_quota_needed(lws, cache)
             && let Some(order) = StartOrder::observe(lws, cache)
@@ -76,8 +79,8 @@ impl LeaderDenial {
 
     /// Returns the message with which the submitted `leader` is denied, or `None` if it is allowed.
     ///
-    /// A leader without a controller is the dry run of a template, or is restored from a backup.
-    /// Nothing would create it again.
+    /// A leader without a controller is always allowed, because nothing would create it again. It
+    /// comes from a dry run or from a backup.
     // Test: `only_a_new_leader_that_would_wait_and_is_retried_is_denied`.
     pub fn message_for(&self, leader: &Value) -> Option<&'static str> {
         let owners = leader.pointer("/metadata/ownerReferences")?.as_array()?;

@@ -12,7 +12,7 @@ fn both_identities(set: Builder<Lws>) -> [Builder<Lws>; 2] {
 }
 
 #[test]
-fn new_groups_take_the_freed_room_and_then_start_one_at_a_time() {
+fn new_groups_take_the_freed_capacity_and_then_start_one_at_a_time() {
     for (surge, unavailable, groups, expected) in [
         (1, 1, "O O O g g", "3"),
         (2, 2, "O O g g g g", "2 3"),
@@ -41,7 +41,7 @@ fn new_groups_take_the_freed_room_and_then_start_one_at_a_time() {
 }
 
 #[test]
-fn leader_with_a_foreign_gate_neither_waits_for_the_order_nor_takes_freed_room() {
+fn leader_with_a_foreign_gate_neither_waits_for_the_order_nor_takes_freed_capacity() {
     for (groups, expected) in [("O O O G bbu", "3"), ("O O O G g", "3 4")] {
         for set in both_identities(set("a", 1, 1)) {
             let cache = cluster(set.clone(), groups);
@@ -103,7 +103,7 @@ fn old_group_recovers_behind_a_full_batch_of_new_leaders() {
 fn failed_group_recovers_ahead_of_the_new_groups_that_wait() {
     for (groups, expected) in [
         ("o O O uuu g", "0"),
-        // The room of the failed group is not free for the next new one.
+        // The capacity of the failed group is not free for the next new one.
         ("_ O O uuu g", ""),
         // A new group has served, or the rollout could not have removed two old ones.
         ("O O - g uuu", "3"),
@@ -161,7 +161,7 @@ fn group_waits_neither_for_one_in_an_exclusive_domain_nor_for_volcano() {
     }
 }
 
-/// Volcano reserves room for the gated group, so it would never admit the one that is waited for.
+/// Volcano reserves capacity for the gated group, so it would never admit the earlier group.
 #[test]
 fn group_does_not_wait_for_a_leader_that_volcano_has_not_admitted() {
     let not_admitted = "pod group is not ready, 1 Pending, 1 minAvailable";
@@ -169,7 +169,7 @@ fn group_does_not_wait_for_a_leader_that_volcano_has_not_admitted() {
     for (startup, topology, message, expected) in [
         ("LeaderReady", "", not_admitted, "3"),
         ("LeaderCreated", "rack", not_admitted, "3"),
-        // The gang is only the leader, so two leaders could take each other's room.
+        // The gang is only the leader, so two leaders could take each other's capacity.
         ("LeaderReady", "", no_node, ""),
         // The workers are about to be created, and may need the rest of a quota.
         ("LeaderCreated", "", not_admitted, ""),
@@ -188,7 +188,7 @@ fn group_does_not_wait_for_a_leader_that_volcano_has_not_admitted() {
 }
 
 #[test]
-fn no_group_waits_for_one_whose_bound_pods_keep_it_from_free_room() {
+fn no_group_waits_for_one_whose_bound_pods_keep_it_from_free_capacity() {
     for (surge, groups, expected) in [
         (1, "O O O g baa", "3"),
         (1, "O O O g bxx", "3"),
@@ -208,7 +208,7 @@ fn no_group_waits_for_one_whose_bound_pods_keep_it_from_free_room() {
 }
 
 #[test]
-fn freed_room_of_a_role_does_not_wait_for_a_group_that_cannot_use_it() {
+fn freed_capacity_of_a_role_does_not_wait_for_a_group_that_cannot_use_it() {
     for (groups, expected) in [("baa g", "1"), ("vvv g", "1"), ("buu g", "")] {
         let cache = slice([(4, 3, groups), (4, 3, "uuu g")], |b| b);
         assert_eq!(started(&cache), expected, "{groups}");
@@ -216,7 +216,7 @@ fn freed_room_of_a_role_does_not_wait_for_a_group_that_cannot_use_it() {
 }
 
 #[test]
-fn spare_groups_delay_no_recovery() {
+fn surge_groups_of_an_eviction_delay_no_recovery() {
     let mut cache = cluster(set("a", 1, 1), "g bbu bbb bbb bbb");
     assert_eq!(started(&cache), "");
     let workload = leader_sts("a").revision("new").replicas(5);
@@ -230,7 +230,7 @@ fn surge_indexes_keep_their_order_after_the_last_old_group() {
 }
 
 #[test]
-fn freed_room_does_not_wait_for_a_group_that_lacks_a_volume() {
+fn freed_capacity_does_not_wait_for_a_group_that_lacks_a_volume() {
     for (groups, expected) in [
         ("O O O g vvv g", "3"),
         ("O O g vvv bbb g", "2"),
@@ -311,7 +311,7 @@ fn promote(cache: &mut Cache, hash: &str, number: i64) {
 }
 
 #[test]
-fn role_does_not_take_the_room_that_another_frees() {
+fn role_does_not_take_the_capacity_that_another_frees() {
     for (a, b, expected) in [
         ((4, 4, "g g"), (4, 4, "g g"), "0"),
         ((4, 3, "bbb g"), (4, 3, "bbu g"), ""),
@@ -320,7 +320,7 @@ fn role_does_not_take_the_room_that_another_frees() {
         // The last old group of the small role stays until the large one is nearly done.
         ((2, 1, "bbb g"), (4, 2, "bbb bbb uuu"), ""),
         ((2, 1, "bbb g"), (4, 1, "bbb bbb bbb uuu"), "1"),
-        // The role has freed this room itself.
+        // The role has freed this capacity itself.
         ((4, 2, "bbb g g"), (4, 3, "uuu g"), "1"),
     ] {
         assert_eq!(started(&slice([a, b], |b| b)), expected, "{a:?} {b:?}");
@@ -339,8 +339,8 @@ fn role_waits_neither_for_one_that_is_ready_nor_for_another_slice() {
 }
 
 #[test]
-fn role_leaves_the_room_of_one_that_has_yet_to_be_scaled_up() {
-    // The role `b` has no new group. The last row has not freed any room either.
+fn role_leaves_the_capacity_of_one_that_has_yet_to_be_scaled_up() {
+    // The role `b` has no new group. In the last row, it has not freed any capacity either.
     for (old, expected) in [(2, ""), (3, "1")] {
         let cache = slice([(5, 4, "bbb g"), (3, old, "g")], |b| b.replicas(0));
         assert_eq!(started(&cache), expected, "{old}");

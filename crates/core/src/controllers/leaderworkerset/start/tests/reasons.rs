@@ -175,11 +175,11 @@ fn with_reclaims(reclaims: Value) -> Builder<Lws> {
 }
 
 #[test]
-fn replacement_of_a_yielded_group_waits_until_the_entry_or_the_policy_ends() {
+fn replacement_of_a_reclaimed_group_waits_until_the_entry_or_the_policy_ends() {
     let set =
         with_reclaims(json!({"groups": [{"group": "0", "leaderUID": "earlier", "time": NOW}]}));
     let cache = cluster(set.clone(), "g");
-    assert_waits(&cache, "yielded room");
+    assert_waits(&cache, "reclaimed capacity");
     // The entry has expired, or its time is implausible.
     for seconds in [3600, -301] {
         assert_eq!(written(&planned(&cache, seconds), Reason::GateRemoved), "0");
@@ -229,7 +229,7 @@ fn domain_that_was_too_small_meets_no_preference_of_the_replacement() {
 }
 
 #[test]
-fn replacement_of_a_yielded_group_is_denied_while_a_quota_is_exceeded() {
+fn replacement_of_a_reclaimed_group_is_denied_while_a_quota_is_exceeded() {
     let entry = json!({"group": "0", "revision": "new", "leaderUID": "earlier", "time": NOW});
     let set = with_reclaims(json!({"groups": [entry]}));
     let is_denied = |cache: &Cache, leader: Builder<Pod>, seconds| {

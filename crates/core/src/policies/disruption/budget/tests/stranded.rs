@@ -1,8 +1,14 @@
 //! The budgets of groups that pod affinity ties to each other.
 //!
-//! A slice is written as the groups of its roles `p` and `d`, such as `"?c w"`. A group is serving
-//! on a schedulable node (`w`), serving on a cordoned node (`c`), too busy for its probe there
-//! (`b`), loading (`l`), or unschedulable with (`?`) or without (`!`) room in another domain.
+//! A slice is written as the groups of its roles `p` and `d`, such as `"?c w"`. Each character is
+//! one group:
+//!
+//! - `w`: serving on a schedulable node
+//! - `c`: serving on a cordoned node
+//! - `b`: on a cordoned node, and too busy for its probe
+//! - `l`: loading
+//! - `?`: unschedulable, with free capacity in another domain
+//! - `!`: unschedulable, without free capacity anywhere
 
 use std::iter::zip;
 
@@ -124,7 +130,7 @@ fn budget_releases_the_cordoned_groups_of_one_stranded_slice_at_a_time() {
         ("one is down", &["?c c", "cc ?"], "p1-0 p1-1"),
         ("one returns", &["ll l", "?c c"], ""),
         ("only slice", &["?c c"], "d0-0 p0-1"),
-        ("no room elsewhere", &["!c c"], ""),
+        ("no capacity elsewhere", &["!c c"], ""),
         ("part of the only slice", &["?c w"], ""),
     ] {
         let cache = with_slices(slices, &json!({}));
@@ -140,7 +146,7 @@ fn failed_probe_releases_no_group() {
         let released = |slices| left_out(&ds_specs(&with_slices(slices, &json!({})), 4));
         assert_eq!(released(slices), released(&ready), "{slices:?}");
     }
-    // The group without a node is a spare.
+    // The group without a node is a surge group.
     let mut cache = Cache::default();
     add(&mut cache, set("x", "b", &json!({}), &tie()), "b?");
     let budgets = DisruptionBudgets::for_lws(cache.lws(&key("x")).unwrap(), &cache);
@@ -216,7 +222,7 @@ fn affinity_to_a_compute_domain_of_their_own_does_not_release_groups() {
 }
 
 #[test]
-fn unschedulable_spare_releases_no_group() {
+fn unschedulable_surge_group_releases_no_group() {
     for (replicas, expected) in [(3, "x-0 x-1"), (2, "")] {
         let mut cache = Cache::default();
         let groups = set("x", "cc?", &json!({}), &tie()).replicas(replicas);
@@ -227,7 +233,7 @@ fn unschedulable_spare_releases_no_group() {
 }
 
 #[test]
-fn released_group_waits_for_no_spare() {
+fn released_group_waits_for_no_surge_group() {
     let request = EvictionRequest {
         pod: key("p0-1"),
         ..EvictionRequest::default()

@@ -151,7 +151,7 @@ fn unready_updated_group_needs_no_on_delete() {
 }
 
 #[test]
-fn unready_old_groups_are_replaced_in_place_if_the_surge_lacks_room() {
+fn unready_old_groups_are_replaced_in_place_if_the_surge_lacks_capacity() {
     for (groups, partition, surge_lacks_capacity, expected) in [
         ("oooon", 4, false, (5, vec![])),
         ("oooon", 4, true, (4, vec![3])),
@@ -177,7 +177,7 @@ fn unready_old_groups_are_replaced_in_place_if_the_surge_lacks_room() {
 }
 
 #[test]
-fn only_a_group_that_gives_way_is_replaced_below_the_floor() {
+fn only_a_reclaimable_group_is_replaced_below_the_floor() {
     for (groups, reclaimable, expected) in [
         ("ooon", None, vec![]),
         ("ooon", Some(0), vec![0]),
@@ -198,9 +198,9 @@ fn only_a_group_that_gives_way_is_replaced_below_the_floor() {
 
 #[test]
 fn rollout_of_broken_groups_begins_without_surge() {
-    for (are_non_serving_groups_broken, replicas) in [(false, 5), (true, 4)] {
+    for (old_groups_cannot_serve, replicas) in [(false, 5), (true, 4)] {
         let current = StsState {
-            are_non_serving_groups_broken,
+            old_groups_cannot_serve,
             ..four_groups(0)
         };
         let limits = config(4, 0, 1).limits();
@@ -212,7 +212,7 @@ fn rollout_of_broken_groups_begins_without_surge() {
 #[test]
 fn old_group_with_a_ready_leader_is_replaced_only_within_the_limits() {
     for (max_unavailable, groups, partition, expected) in [
-        // The surge stays although it lacks room.
+        // The surge group stays although it lacks capacity.
         (0, "ssssn", 4, (5, vec![])),
         (0, "ssssN", 4, (5, vec![3])),
         (0, "sOOON", 4, (5, vec![0])),
@@ -223,7 +223,7 @@ fn old_group_with_a_ready_leader_is_replaced_only_within_the_limits() {
         (1, "sssnn", 3, (5, vec![])),
         // The group that is down goes first, and uses up the limit.
         (1, "osssn", 4, (5, vec![0])),
-        // The group that may be serving justifies the removal of no ready one.
+        // An unready group with a Ready leader does not justify deleting a ready group.
         (1, "sOOOn", 4, (5, vec![0])),
         // A group has failed since the last one was exposed.
         (1, "-sssn", 3, (5, vec![])),
