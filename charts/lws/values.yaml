@@ -1,5 +1,6 @@
-# Objects are named <release>-lws, or <release> if that contains "lws". The webhook configurations,
-# their Service and the certificates have fixed names, so a cluster can have only one installation.
+# Object names start with <release>-lws, or with <release> if the release name contains "lws". The
+# webhook configurations, their Service and the certificates have fixed names, so a cluster can have
+# only one installation.
 nameOverride: ""
 fullnameOverride: ""
 # Labels for every object and pod of the release. They must not change the chart's own labels.
@@ -9,15 +10,15 @@ commonLabels: {}
 enablePrometheus: false
 serviceMonitor:
   extraLabels: {}
-# Creates the alerts, as a PrometheusRule. Requires the Prometheus Operator, and that the manager is
-# scraped through the Service of enablePrometheus.
+# Creates the alerts, as a PrometheusRule. Requires the Prometheus Operator. Prometheus must scrape
+# the manager through the Service that enablePrometheus creates.
 prometheusRule:
   enabled: false
   # The labels that the ruleSelector of your Prometheus requires.
   extraLabels: {}
   # The address of your copy of the guide to the alerts. Each alert links to a section of it.
   runbookURL: docs/troubleshooting/alerts.md
-# Creates the dashboard, as a ConfigMap. Grafana's sidecar loads those that have its label.
+# Creates the dashboard, as a ConfigMap. Grafana's sidecar finds the ConfigMap by its labels.
 grafanaDashboard:
   enabled: false
   # Defaults to the namespace of the release.
@@ -41,7 +42,7 @@ pdb:
   # Replaces minAvailable if it is set.
   maxUnavailable: null
   unhealthyPodEvictionPolicy: AlwaysAllow
-# The timing of the Lease. The defaults are 15s, 10s and 2s.
+# The timing of leader election. The defaults, in this order, are 15s, 10s and 2s.
 leaderElection:
   leaseDuration: ""
   renewDeadline: ""
@@ -60,7 +61,7 @@ image:
     # The architectures for which you have built the image. The manager runs only on such nodes.
     architectures: [amd64]
 
-# They must not change the labels of the Deployment's selector.
+# Labels for the manager's pods. They must not override the labels in the Deployment's selector.
 podLabels: {}
 podAnnotations: {}
 podSecurityContext:
@@ -86,9 +87,9 @@ service:
   # The port on which the manager serves the webhooks.
   port: 9443
 webhook:
-  # Does not apply to the eviction webhook, whose timeout is 5 seconds.
+  # The timeout of all webhooks except the eviction webhook, whose timeout is 5 seconds.
   timeoutSeconds: 10
-  # Limits all webhooks to these namespaces. No set or group pod can be created in any other.
+  # Limits all webhooks to these namespaces. Sets and their pods cannot be created elsewhere.
   namespaces: []
   # Sends the evictions of kube-system to the eviction webhook too. Ignored if namespaces is set.
   evictionsInKubeSystem: false
@@ -116,11 +117,13 @@ networkPolicy:
       matchLabels:
         kubernetes.io/metadata.name: monitoring
 
-# Defaults to requests of 100m and 256Mi, and a memory limit of 1Gi. The default limit applies only
-# if you set no memory value, and a default request only if it is within your limit. Set a value to
-# null to omit it. See "Production settings" in docs/getting-started/install.md for sizing.
+# By default, the manager requests 100m of CPU and 256Mi of memory, and has a memory limit of 1Gi.
+# The default limit applies only if you set neither a memory request nor a memory limit. A default
+# request applies only if it does not exceed your limit. Set a value to null to omit it.
+# See "Production settings" in docs/getting-started/install.md for sizing.
 resources: {}
-# Set a class above those of your workloads, such as system-cluster-critical.
+# The priority class of the manager's pods. Choose a higher priority than your workloads have, such
+# as system-cluster-critical, so that they cannot preempt the manager.
 priorityClassName: ""
 nodeSelector: {}
 tolerations: []
@@ -132,10 +135,10 @@ topologySpreadConstraints: []
 
 # Log verbosity. Level 2 logs the actions of each reconcile.
 logLevel: 2
-# Additional command-line arguments for the manager. Set feature gates in featureGates, which also
-# adjusts the permissions and webhooks.
+# Additional command-line arguments for the manager. Set feature gates in featureGates instead,
+# because that value also adjusts the permissions and webhooks.
 extraArgs: []
-# For example, [{name: TZ, value: UTC}].
+# Environment variables of the manager, for example [{name: TZ, value: UTC}].
 extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []
@@ -143,14 +146,15 @@ extraVolumeMounts: []
 # Set schedulerProvider to volcano or kubernetes to enable gang scheduling.
 gangSchedulingManagement: {}
 computeDomainManagement:
-  # Grants the permissions for NVIDIA ComputeDomains, as AutoComputeDomain in featureGates also
-  # does. It does not enable that feature gate.
+  # Grants the permissions for NVIDIA ComputeDomains, without enabling the feature gate
+  # AutoComputeDomain. Enabling that gate in featureGates grants the permissions too.
   enabled: false
-# For example, WorkloadAwareScheduling: true. Two gates are on by default:
+# Turns features on or off, for example WorkloadAwareScheduling: true. Two gates are on by default:
 # - DisruptionPolicy: false removes the eviction webhook and the permissions of disruptionPolicy.
 # - ClaimDeletion: false removes the permission to delete PersistentVolumeClaims.
 featureGates: {}
 # Merged into the generated configuration file. Fields set here take precedence over all other
-# values but enableCertManager. It has no default, so that the chart can reject an empty `config:`.
+# values except enableCertManager. `config` has no default, so that the chart can reject an empty
+# `config:`.
 # config:
 #   clientConnection: {qps: 1000}

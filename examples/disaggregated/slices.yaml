@@ -1,4 +1,4 @@
-# Two slices, which are copies of all roles. Each has a topology domain, here a node, to itself.
+# Two slices, which are copies of all roles. Each slice gets its own topology domain, here a node.
 apiVersion: disaggregatedset.x-k8s.io/v1
 kind: DisaggregatedSet
 metadata:

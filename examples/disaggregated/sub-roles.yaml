@@ -1,5 +1,5 @@
-# Divides the groups of `decode` into two pools, called sub-roles. A router selects by the pod label
-# disaggregatedset.x-k8s.io/subrole. Moving a group to another sub-role restarts no pod.
+# Divides the groups of `decode` into two pools, called sub-roles. A router selects a pool by the
+# pod label disaggregatedset.x-k8s.io/subrole. Reassigning a group to another pool restarts no pod.
 apiVersion: disaggregatedset.x-k8s.io/v1
 kind: DisaggregatedSet
 metadata:

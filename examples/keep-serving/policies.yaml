@@ -1,15 +1,16 @@
-# A set with the policies in its spec. It needs room for one more group, and no Kueue. Commented
-# lines are optional, and "ours" marks alpha extensions. See docs/tasks/keep-serving.md.
+# A set with the recommended policies in its spec. The policies need free capacity for one more
+# group, and are not meant for use with Kueue. Every field with a comment is optional. "ours" marks
+# an alpha field that upstream's API lacks. See docs/tasks/keep-serving.md.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata: {name: llm}
 spec:
   replicas: 1
-  groupIdentity: Hash                                 # replacements need not await a lost node
+  groupIdentity: Hash                                 # replacements do not wait for a lost node
   failurePolicy: {startupDeadlineSeconds: 3600}       # ours: recover from hangs and lost nodes
-  disruptionPolicy: {waitForReplacementSeconds: 720}  # ours: drains await a replacement
-  capacityPolicy: {}                                  # ours: no half groups, leave bad nodes
-  minReadySeconds: 90                                 # ours: new groups must stay ready first
+  disruptionPolicy: {waitForReplacementSeconds: 720}  # ours: drains wait for a replacement
+  capacityPolicy: {}                                  # ours: handle full clusters and bad nodes
+  minReadySeconds: 90                                 # ours: a new group must stay ready for 90s
   progressDeadlineSeconds: 4200                       # ours: stop a bad rollout
   revisionHistoryLimit: 5                             # ours: allow `kubectl lws rollout undo`
   rolloutStrategy:                                    # old groups serve until replaced

@@ -3,7 +3,8 @@ apiVersion: serving.kserve.io/v1alpha2
 kind: LLMInferenceService
 metadata:
   name: llm
-  # Needs room for one more group, and no Kueue. See docs/tasks/keep-serving.md.
+  # These policies need free capacity for one more group, and are not meant for use with Kueue.
+  # See docs/tasks/keep-serving.md.
   annotations:
     leaderworkerset.sigs.k8s.io/overrides: |
       groupIdentity: Hash

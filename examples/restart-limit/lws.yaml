@@ -1,5 +1,5 @@
-# A failing group is recreated up to three times with exponential backoff. It is then exhausted,
-# and its pods are retained for debugging.
+# lws recreates a failing group up to three times, with exponential backoff. If the group fails
+# again, it stays down ("exhausted"), and its pod objects are kept for debugging.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:

@@ -1,4 +1,4 @@
-# Updates a quarter of the groups at a time and needs no spare capacity.
+# Updates a quarter of the groups at a time and needs no extra nodes.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:

@@ -1,4 +1,4 @@
-# Runs one surge group during an update, so the number of ready groups never drops.
+# Runs one extra (surge) group during an update, so the number of ready groups never drops.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:

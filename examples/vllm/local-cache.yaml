@@ -6,7 +6,7 @@ metadata:
   name: vllm-local
 spec:
   replicas: 2
-  capacityPolicy: {}                             # an extension: leave faulty nodes
+  capacityPolicy: {}                             # not in upstream LWS: avoid faulty nodes
   rolloutStrategy:
     type: RollingUpdate
     rollingUpdateConfiguration: {maxUnavailable: 1, maxSurge: 0}

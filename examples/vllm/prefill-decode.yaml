@@ -1,8 +1,9 @@
 # A complete disaggregated service. `prefill` processes the prompt, and `decode` generates the
 # tokens from the key-value (KV) cache, which it reads from prefill with NIXL. Each revision has its
-# own routers, which pair only its engines. See docs/tasks/prefill-decode.md.
-# The policies and the three settings above `roles` are not in upstream LWS; production.yaml
-# explains them, and the probes. Tested with real vLLM and a small model on CPUs, but not on GPUs.
+# own routers, which use only that revision's engines. See docs/tasks/prefill-decode.md.
+# The policies and the three settings above `roles` are not in upstream LWS. production.yaml
+# explains those fields and the probes.
+# Tested with real vLLM and a small model on CPUs, but not on GPUs.
 apiVersion: disaggregatedset.x-k8s.io/v1
 kind: DisaggregatedSet
 metadata:
@@ -12,26 +13,30 @@ spec:
   progressDeadlineSeconds: 4200
   revisionHistoryLimit: 5
   roles:
-  # A router is ready only while it has engines, so it has no failurePolicy: that would recreate it
-  # for their failures. It has no preStop sleep either, because the last router of a revision loses
-  # its engines when it stops, and could only return errors. Keep it first, so that it stops first.
+  # The router has no failurePolicy. A router is ready only while it has engines, so that policy
+  # would recreate the router whenever the engines fail.
+  # The router has no preStop sleep either. The last router of a revision stops together with its
+  # engines, so it could only return errors during the sleep.
+  # Keep this role first in the list, so that the router stops before the engines.
   - name: router
     spec:
       replicas: 2                        # as many as the smallest role has groups
       groupIdentity: Hash
-      # A rollout or a drain starts the new group first, which needs room for one more of each role.
-      # Without that room, remove rolloutStrategy and set `disruptionPolicy: {}` in all roles.
+      # A rollout or a drain starts the new group first, so the cluster needs free capacity for one
+      # more group of each role.
+      # Without that capacity, remove rolloutStrategy and set `disruptionPolicy: {}` in all roles.
       rolloutStrategy: &rolloutStrategy
         type: RollingUpdate
         rollingUpdateConfiguration: {maxSurge: 1, maxUnavailable: 0}
-      # Raise the wait for a longer load if your drains allow, and omit it on spot machines.
+      # If the model needs longer to load, raise waitForReplacementSeconds as far as the timeout of
+      # your drains allows. On spot machines, omit the field.
       disruptionPolicy: &disruptionPolicy {waitForReplacementSeconds: 720}
       leaderWorkerTemplate:
         workerTemplate:
           spec:
             serviceAccountName: vllm-pd-router
             priorityClassName: vllm-pd
-            terminationGracePeriodSeconds: 75    # as long as the engines have
+            terminationGracePeriodSeconds: 75    # the same as the engines' grace period
             containers:
             - name: router
               image: vllm/vllm-router:v0.1.17
@@ -45,7 +50,7 @@ spec:
               - --service-discovery
               - --service-discovery-port=8080
               - --service-discovery-namespace=$(NAMESPACE)
-              # The leaders of the router's own revision. Engines of different revisions return
+              # Selects leaders of the router's revision. Engines of different revisions return
               # errors, or wrong answers if only their weights differ.
               - --prefill-selector
               - disaggregatedset.x-k8s.io/name=$(DISAGGREGATEDSET_NAME)
@@ -248,7 +253,7 @@ data:
         log.write("vLLM stopped generating tokens" if stalled else "")
     raise SystemExit(stalled)
 ---
-# If you may not create a PriorityClass, name an existing one above.
+# If you may not create a PriorityClass, set priorityClassName above to an existing class.
 apiVersion: scheduling.k8s.io/v1
 kind: PriorityClass
 metadata:

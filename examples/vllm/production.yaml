@@ -12,8 +12,8 @@ spec:
     startupDeadlineSeconds: 3600         # includes pulling the image and downloading the model
     # A force-deleted pod may still be running if its node is only cut off from the control plane.
     nodeLost: {forceDeleteAfterSeconds: 30}
-  # With room for one more group, add `waitForReplacementSeconds: 720`, so that a drain starts the
-  # replacement first. docs/tasks/drains.md says when to raise or omit it.
+  # If you have free capacity for one more group, add `waitForReplacementSeconds: 720`. A drain then
+  # starts a group's replacement first. docs/tasks/drains.md says when to raise or omit the field.
   disruptionPolicy: {}                   # a node drain evicts one group at a time
   capacityPolicy: {}                     # groups do not block each other, and avoid faulty nodes
   # A rollout replaces one group at a time, and stops at a revision that does not stay ready.
@@ -104,7 +104,7 @@ spec:
           - name: HF_TOKEN
             valueFrom: {secretKeyRef: {name: hf-token, key: token}}
           lifecycle:
-            # The leader needs every worker to finish its requests, so wait until its port closes.
+            # The leader cannot finish requests without its workers. Wait until its port closes.
             preStop:
               exec: {command: [python3, /scripts/wait_for_leader.py]}
           terminationMessagePolicy: FallbackToLogsOnError
@@ -121,7 +121,7 @@ spec:
         - {name: weights, persistentVolumeClaim: {claimName: vllm-weights}}
         - {name: scripts, configMap: {name: vllm-scripts}}
 ---
-# Keeps the model and vLLM's compile cache, so that a new group neither downloads nor compiles again.
+# Keeps the model and vLLM's compile cache, so that new groups need not download or compile.
 # If your default StorageClass does not support ReadWriteMany, set storageClassName.
 apiVersion: v1
 kind: PersistentVolumeClaim
@@ -132,7 +132,8 @@ spec:
   resources:
     requests: {storage: 1Ti}
 ---
-# An edit reaches all running pods. To roll a change out group by group, use a new name.
+# An edit of this ConfigMap reaches all running pods at once. To roll a change out group by group,
+# create a ConfigMap with a new name, and use that name in the pod template.
 apiVersion: v1
 kind: ConfigMap
 metadata:

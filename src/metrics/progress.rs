@@ -30,9 +30,9 @@ pub(super) const RECREATION_LABELS: [(&str, &str); 11] = [
     ("PodRestart", "pod_over"),
     ("PodRestart", "startup_deadline"),
     ("PodRestart", "unready_deadline"),
-    ("UpgradeSplit", "gang_split"),
     ("Reclaim", "competitor"),
     ("Reclaim", "domain_too_small"),
+    ("UpgradeSplit", "gang_split"),
 ];
 
 /// A counter of the actions taken on the failed groups of one LeaderWorkerSet.

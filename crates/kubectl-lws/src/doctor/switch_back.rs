@@ -496,7 +496,7 @@ mod tests {
         for (set, expected) in [
             (condition("Available"), vec![]),
             (condition(RECONCILING), vec!["Reconciling is True"]),
-            (condition(SURGE_EVICTION), vec!["Moving is True"]),
+            (condition(SURGE_EVICTION), vec!["SurgeEviction is True"]),
             (
                 json!({"spec": {"placementPolicy": {}}}),
                 vec!["upstream lacks spec.placementPolicy"],

@@ -199,7 +199,7 @@ fn reports_each_problem_with_advice() {
                 let release = ("meta.helm.sh/release-name".to_owned(), "lws".to_owned());
                 crd.metadata.annotations = Some([release].into());
             },
-            Check::warning("CRD", "would delete it with every set"),
+            Check::warning("CRD", "would delete it and all its objects"),
         ),
         (
             |state| state.crds[1] = Ok(None),

@@ -216,7 +216,7 @@ const CAUSES: &[Causes] = &[
         without_row: "",
     },
     Causes {
-        file: "disruption/eviction.rs",
+        file: "policies/disruption/eviction.rs",
         name: "EvictionDecision",
         rows: &[
             ("MarkLeader", "Adds a surge group for an eviction"),

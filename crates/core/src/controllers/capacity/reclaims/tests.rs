@@ -360,7 +360,10 @@ fn groups_are_reclaimed_one_at_a_time_and_ungated_together() {
     namespace.remove_group("a", 1);
     namespace.cache.put(bound(member("b", 0, 2), OVERDUE + 117));
     assert!(namespace.reconcile(OVERDUE + 117).is_empty());
-    assert_eq!((namespace.status("a"), namespace.status("b")), (None, None));
+    // The status stays until the replacements are scheduled, but causes no backoff.
+    for name in ["a", "b"] {
+        assert_eq!(namespace.status(name).unwrap().unsuccessful_rounds, 0);
+    }
 }
 
 #[test]
@@ -439,6 +442,10 @@ fn reclaim_is_withdrawn_if_the_group_is_scheduled_first() {
     let mut namespace = Namespace::of(set("a"), &[2, 2]);
     assert_eq!(namespace.reconcile(OVERDUE), ["a-1"]);
     namespace.cache.put(bound(member("a", 1, 2), OVERDUE));
+    assert!(namespace.reconcile(OVERDUE).is_empty());
+    assert_eq!(namespace.status("a").unwrap().unsuccessful_rounds, 0);
+
+    namespace.cache.put(bound(member("a", 0, 2), OVERDUE));
     assert!(namespace.reconcile(OVERDUE).is_empty());
     assert_eq!(namespace.status("a"), None);
 }

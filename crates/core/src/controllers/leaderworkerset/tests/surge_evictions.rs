@@ -500,11 +500,11 @@ fn new_template_waits_for_a_surge_eviction_without_a_deadline() {
             waiting.condition("Reconciling").unwrap(),
             "True WaitingForSurgeEviction"
         );
-        let events = waiting.events();
+        let events = &waiting.status_plan.steps[0].on_success;
         assert!(
             events
                 .iter()
-                .any(|it| it.contains("WaitingForSurgeEviction")),
+                .any(|it| it.reason == "WaitingForSurgeEviction"),
             "{events:?}"
         );
         assert!(!waiting.condition(AVAILABLE).unwrap().starts_with("True"));
