@@ -28,8 +28,8 @@ use crate::pages;
 
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
-/// The memory limit for one parsed response. It is larger than the cache's limit, because the
-/// executor also needs the `managedFields` of a workload, which double its size.
+/// The memory limit for one parsed response. It exceeds the limit for a cached object, because a
+/// reconcile also reads the `managedFields` of a StatefulSet or Deployment, which double its size.
 const MAX_RESPONSE_BYTES: usize = 32 << 20;
 /// The memory limit for a response of which only the metadata is read. It is small, because one
 /// reconcile can keep hundreds of these responses.
@@ -117,8 +117,8 @@ impl ApiWriter {
     ) -> Result<Bytes, Failure> {
         let client = match request {
             Request::ListDomainPods { .. } => self.pod_pages.clone(),
-            // Use a new page limit. Only the first page is read, so it must not be shrunk because
-            // of large objects in other namespaces.
+            // Start from the full page size instead of reusing one that was lowered for another
+            // namespace. Only the first page is read, so a smaller page could miss ResourceQuotas.
             Request::ListQuotas { .. } => pages::limit_bytes(self.client.clone()),
             _ => self.client.clone(),
         };

@@ -42,8 +42,9 @@ pub struct Clients {
     pub requests: Client,
     /// For lists and watches.
     pub watches: Client,
-    /// For certificates, evictions and metrics authorization. A connection runs on the Tokio
-    /// runtime that opened it, so these must not share a pool with the controllers.
+    /// The client for certificates, evictions and metrics authorization. It has its own
+    /// connections, because a connection runs on the Tokio runtime that opened it, and busy
+    /// controllers would delay a shared one.
     pub serving: Client,
     /// For the Lease.
     pub election: Client,

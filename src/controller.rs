@@ -62,7 +62,8 @@ pub async fn run(
                 });
             });
         }
-        // If there is a backlog, `get` never waits. Let the watches on this thread run.
+        // Let the watches on this thread run. While keys are queued, `runtime.get()` returns at
+        // once, so this loop would starve them.
         tokio::task::yield_now().await;
     }
     running.close();
@@ -73,7 +74,7 @@ pub async fn run(
 pub struct Context {
     /// The cache and the work queues.
     pub runtime: Arc<SharedRuntime>,
-    /// The client for planned requests.
+    /// The client that sends the API requests of a reconcile.
     pub writer: ApiWriter,
     /// The queue for the events of finished reconciles, which are posted in the background.
     pub recorder: EventRecorder,
@@ -94,7 +95,8 @@ impl Context {
         let bytes = observed.as_ref().map_or(0, Observed::unpacked_bytes);
         let _reservation = if bytes > memory::UNRESERVED_BYTES {
             let reservation = tokio.block_on(self.memory.reserve(&key.namespace, bytes));
-            // Read the cache again, because it may have changed during the wait.
+            // Read the cache again, because it may have changed while waiting for the memory
+            // reservation.
             observed = observe();
             reservation
         } else {
@@ -108,7 +110,8 @@ impl Context {
             return ReconcileOutcome::NotFound;
         };
         let snapshot = observed.into_snapshot();
-        // Find the StatefulSets, ReplicaSets and leader pods that are missing a child object.
+        // Find the StatefulSets and ReplicaSets that lack a pod, and the leader pods that lack
+        // their worker StatefulSet.
         let incomplete = match &snapshot {
             Snapshot::LeaderWorkerSet(snapshot) => self
                 .runtime
@@ -141,7 +144,8 @@ impl Context {
         for event in completed.events.drain(..) {
             self.recorder.send(event);
         }
-        // Poll while an object is missing, because a rejected create causes no watch event.
+        // Requeue periodically while a pod or StatefulSet is missing, because a rejected create
+        // causes no watch event.
         if !incomplete.is_empty() && completed.all_steps_succeeded {
             let poll = create_failures::GRACE_PERIOD;
             let planned = completed.result.requeue_after;

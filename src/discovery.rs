@@ -27,7 +27,8 @@ const MAX_BACKOFF: Duration = Duration::from_secs(300);
 /// cannot start until the API is found.
 const DOMAIN_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Returns the capabilities from the configuration alone, with no kinds served.
+/// Returns the optional features that the configuration enables. Their APIs count as not served
+/// until discovery finds them.
 pub fn configured(configuration: &Configuration) -> Capabilities {
     let management = configuration.gang_scheduling_management.as_ref();
     let provider = management.and_then(|value| value.scheduler_provider.as_deref());
@@ -100,8 +101,8 @@ impl Discovery {
             watches,
             capabilities_tx: watch::Sender::new(capabilities),
         };
-        // Start the PriorityClass watch first. Nothing waits for it to sync, but the first Volcano
-        // PodGroup needs it.
+        // Start the PriorityClass watch as early as possible. Building a Volcano PodGroup reads
+        // PriorityClasses, but reconciles do not wait for this watch to sync.
         if capabilities.scheduler_provider == Some(SchedulerProvider::Volcano) {
             tokio::spawn(discovery.watches.start_priority_classes().join_all());
         }
@@ -150,14 +151,15 @@ impl Discovery {
         let is_failing = self.watches.recorder.metrics().watch(kind.name()).failing;
         loop {
             tokio::time::sleep(DOMAIN_INTERVAL).await;
-            // While the watch works, the API is served and no request is needed.
+            // Send a discovery request only if the watch is failing. A working watch proves that
+            // the API is still served.
             if is_failing.get() == 0 || self.serves_compute_domains().await != Some(false) {
                 continue;
             }
             tracing::warn!("ComputeDomains are no longer served");
             self.publish_domain_support(DomainSupport::Unserved);
             self.wait_until_domains_are_served().await;
-            // Request a relist, which ends the backoff of the watch.
+            // The API is back, so make the watch list again now instead of waiting out its backoff.
             self.watches.runtime.relist(kind).notify_one();
         }
     }

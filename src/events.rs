@@ -145,7 +145,8 @@ impl EventSink {
         }
     }
 
-    /// Posts an event and logs a failure. Returns the event so that the queue can mark it as done.
+    /// Posts an event, and logs a warning if that fails. Returns the event so that the queue can
+    /// mark it as done.
     async fn deliver(&self, entry: CorrelatedEvent, fence: &Fence) -> CorrelatedEvent {
         if let Err(error) = self.post_with_retries(&entry, fence).await {
             let (reason, object) = (entry.event.reason, &entry.event.regarding.target.key);
@@ -209,7 +210,8 @@ impl EventSink {
             ..PostParams::default()
         };
         match api.create(&parameters, event).await {
-            // The name is unique to this process, so an earlier attempt succeeded.
+            // The event's name is unique to this process, so `AlreadyExists` means that a previous
+            // attempt to post it succeeded.
             Err(kube::Error::Api(status)) if status.is_already_exists() => Ok(()),
             created => created.map(|_| ()),
         }

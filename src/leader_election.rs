@@ -166,7 +166,7 @@ impl Election {
         self.started.elapsed()
     }
 
-    /// Stores the Lease as the base of the next write.
+    /// Remembers `lease`, which the next write will modify, and returns its election record.
     fn store(&mut self, lease: Option<Lease>) -> Option<Record> {
         let record = lease.as_ref().map(to_record);
         self.last = lease.unwrap_or_default();
@@ -244,7 +244,8 @@ impl Election {
         self.elector.failed(kind, sent_at);
     }
 
-    /// Releases the Lease. It is read first, because a cancelled renewal may have been committed.
+    /// Releases the Lease. Reads it first to get the current `resourceVersion`, because a renewal
+    /// that was cancelled may still have reached the API server.
     async fn release(mut self) {
         if !self.elector.is_leader() {
             return;

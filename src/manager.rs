@@ -103,15 +103,17 @@ pub enum ManagerError {
 /// Fails if a component cannot start or stops with a [`ManagerError`].
 pub fn run(flags: Flags) -> Result<(), Box<dyn Error + Send + Sync>> {
     let Concurrency { lws, pod, ds } = &flags.concurrency;
-    // Each reconcile occupies a blocking thread, and DNS lookups need more.
+    // Allow one blocking thread per concurrent reconcile, plus 64 for other work such as DNS
+    // lookups.
     let blocking_threads = lws.get() + pod.get() + ds.get() + 64;
     let controllers = tokio_runtime("controllers")
         .max_blocking_threads(blocking_threads)
         .build()?;
     let serving = tokio_runtime("serving").build()?;
     let result = serving.block_on(serve(flags, controllers.handle()));
-    // Leak the runtimes, because the process is about to exit, which is safe at any point of a
-    // reconcile. Dropping them would wait for blocking threads and make their timers panic.
+    // Leak the Tokio runtimes, because dropping them would wait for running reconciles and make
+    // their timers panic. The process is about to exit, and a reconcile can safely be interrupted
+    // at any point.
     std::mem::forget((serving, controllers));
     Ok(result?)
 }
@@ -233,8 +235,8 @@ impl Manager {
         };
         let start_discovery =
             Discovery::start(capabilities, clients.requests.clone(), watches.clone());
-        // Run discovery in the controllers' Tokio runtime, because it spawns watches on the current
-        // one.
+        // Run discovery in the controllers' Tokio runtime, so that the watches that it spawns run
+        // there too.
         let discovery = TokioContext::new(start_discovery, controllers.clone()).await;
         let watches = {
             let _context = controllers.enter();
@@ -461,8 +463,9 @@ fn elect(
     }))
 }
 
-/// Runs the controllers once this replica holds the Lease and its cache is synced. If it cannot
-/// list a newly discovered kind, it exits instead of holding the Lease without reconciling.
+/// Runs the controllers once this replica holds the Lease and its cache is synced. If the initial
+/// LIST of a newly discovered kind times out, the process exits, so that it does not hold the Lease
+/// without reconciling.
 async fn reconcile(
     context: Context,
     elected: CancellationToken,

@@ -72,7 +72,7 @@ pub struct Metrics {
 pub struct WatchMetrics {
     /// Failed list and watch requests.
     pub errors: IntCounter,
-    /// 1 from a failure until a watch request succeeds.
+    /// Set to 1 when the watch fails, and back to 0 when a watch request succeeds.
     pub failing: IntGauge,
     /// Objects that have undecodable fields.
     pub undecodable: IntGauge,
@@ -359,7 +359,7 @@ impl Metrics {
         self.leader_status.with_label_values(&[lease])
     }
 
-    /// Returns the counter of operations that had to read `lease` first.
+    /// Returns the counter of how often leader election had to read the Lease named `lease`.
     pub fn lease_slow_path(&self, lease: &str) -> IntCounter {
         self.lease_slow_path.with_label_values(&[lease])
     }

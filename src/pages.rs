@@ -17,8 +17,8 @@ const MAX_PAGE_BYTES: usize = 4 << 20;
 /// The factor by which `limit` is reduced after a page was too large.
 const SHRINK_FACTOR: u32 = 8;
 
-/// Returns a client that lowers the `limit` of a LIST until the response fits. The caller gets a
-/// shorter page, with its continue token.
+/// Returns a client that lowers the `limit` of a LIST until the response has at most
+/// [`MAX_PAGE_BYTES`] or one object. The caller gets a shorter page, with its continue token.
 pub(crate) fn limit_bytes(client: Client) -> Client {
     let namespace = client.default_namespace().to_owned();
     let fitting = Arc::new(AtomicU32::new(u32::MAX));
@@ -85,7 +85,8 @@ fn limit_of(uri: &Uri) -> Option<u32> {
 }
 
 fn with_limit(uri: &Uri, old: u32, new: u32) -> kube::Result<Uri> {
-    // Other parameters cannot match, because `=` is percent-encoded in their values.
+    // A plain text replacement is safe. No other parameter's value can contain `limit=`, because
+    // `=` is percent-encoded there.
     let replaced = uri
         .to_string()
         .replace(&format!("limit={old}"), &format!("limit={new}"));

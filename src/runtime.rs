@@ -91,8 +91,8 @@ impl SharedRuntime {
     /// reconciles nothing until this manager wins the leader election.
     pub fn new(lws: usize, group: usize, ds: usize) -> Self {
         let concurrency = |controller| match controller {
-            // ComputeDomains use the lower `lws` limit, because each reconcile can hold a page of
-            // pods in memory.
+            // The ComputeDomain controller uses the `lws` limit, which by default is lower than
+            // `group`, because each of its reconciles can hold a page of pods in memory.
             Controller::LeaderWorkerSet | Controller::Capacity | Controller::ComputeDomain => lws,
             Controller::Group => group,
             Controller::DisaggregatedSet => ds,
@@ -135,7 +135,8 @@ impl SharedRuntime {
         result
     }
 
-    /// Like [`Runtime::observe`], but reads the cache without holding the lock.
+    /// Takes the snapshot for a reconcile, or returns `None` if the object is not cached. Unlike
+    /// [`Runtime::observe`], it reads the cache without holding the lock.
     pub fn observe(&self, controller: Controller, key: &ObjectKey) -> Option<Observed> {
         let observed =
             self.read_serialized(&key.namespace, |cache| controller.observe(key, cache))?;
@@ -169,8 +170,8 @@ impl SharedRuntime {
 
     /// Calls `update` with the runtime and the current time.
     ///
-    /// Most watch events enqueue nothing, so [`Self::get`] is woken only if a key can be dequeued
-    /// or the time until which it sleeps has changed.
+    /// Afterwards, wakes the task in [`Self::get`] only if a key is ready or the next requeue time
+    /// has changed. Most watch events enqueue nothing.
     pub fn update(&self, update: impl FnOnce(&mut Runtime, Duration)) {
         let mut runtime = self.runtime.write();
         self.detach_readers(&mut runtime);

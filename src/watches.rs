@@ -87,8 +87,9 @@ macro_rules! impl_resource {
 
 /// The parts of a Volcano PodGroup that the controller reads.
 ///
-/// Deriving `CustomResource` would make `spec` required. Its `no_spec` option flattens instead,
-/// which hides the path that lenient decoding needs to drop an invalid value.
+/// This type does not derive `CustomResource`, which would make `spec` required. With the derive's
+/// `no_spec` option, decoding errors would lack the field path that is needed to drop an invalid
+/// value.
 #[derive(Clone, Debug, Deserialize)]
 struct VolcanoPodGroup {
     metadata: ObjectMeta,
@@ -106,7 +107,8 @@ impl From<VolcanoPodGroup> for VolcanoGroup {
 
 /// The part of a ComputeDomain that the controller reads.
 ///
-/// Deriving `CustomResource` would require a `spec`, or with `no_spec` parse the unused fields.
+/// This type does not derive `CustomResource`, which would either require a `spec` or, with its
+/// `no_spec` option, parse the unused fields.
 #[derive(Clone, Debug, Deserialize)]
 struct WireComputeDomain {
     metadata: ObjectMeta,
@@ -146,7 +148,7 @@ pub struct Watches {
     pub client: Client,
     /// The cache that the watches fill.
     pub runtime: Arc<SharedRuntime>,
-    /// The recorder for objects with undecodable fields.
+    /// Emits events about objects that have undecodable fields.
     pub recorder: EventRecorder,
 }
 

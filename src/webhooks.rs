@@ -24,7 +24,8 @@ use crate::{identity, listen};
 
 const PROBE_INTERVAL: Duration = Duration::from_secs(10);
 const PROBE_RETRY_DELAY: Duration = Duration::from_millis(200);
-/// Consecutive failures that make the manager unready. A connection flood can fail one probe.
+/// The number of consecutive failed probes that make the manager unready. One is not enough,
+/// because a connection flood can fail a single probe.
 const PROBE_FAILURE_THRESHOLD: u32 = 3;
 
 /// An error that prevents the admission server from starting.
@@ -77,7 +78,7 @@ pub struct Webhooks {
     pub capabilities: watch::Receiver<Capabilities>,
     /// The cache that the webhooks read. Replicas without the Lease maintain it too.
     pub runtime: Arc<SharedRuntime>,
-    /// The recorder for refused evictions, which must not wait for the Lease.
+    /// Emits events about refused evictions, even if this replica does not hold the Lease.
     pub recorder: EventRecorder,
 }
 

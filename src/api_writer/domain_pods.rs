@@ -1,7 +1,7 @@
 //! Reduces a page of pods to the fields that show whether a ComputeDomain is in use.
 //!
-//! Other responses are limited by dropping their largest fields. Here that would drop `items`, so a
-//! ComputeDomain that is in use would look unused and be deleted.
+//! Other responses are kept within their memory limit by dropping their largest fields. A pod list
+//! would lose `items` that way, so a ComputeDomain that is in use would look unused and be deleted.
 
 use k8s_openapi::api::core::v1::PodResourceClaim;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ListMeta;

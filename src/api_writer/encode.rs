@@ -11,7 +11,8 @@ use lws_core::resources::revision::canonical;
 use serde_json::{json, to_vec};
 
 const JSON: &str = "application/json";
-/// Requests a metadata-only response. Errors use the plain JSON fallback.
+/// The `Accept` header for a metadata-only response. It also accepts plain JSON, which the API
+/// server uses for errors.
 const METADATA: &str =
     "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1, application/json";
 /// The URL-encoded field selector for pods that have not succeeded or failed.
@@ -29,8 +30,9 @@ pub(super) fn encode(request: &Request) -> Result<http::Request<Vec<u8>>, tower:
             Method::POST,
             format!("{}?{query}", collection_path(target)),
             JSON,
-            // The API server re-encodes the immutable `data` of a ControllerRevision on every
-            // patch, and rejects the patch if the bytes change. So store it in Go's encoding.
+            // Create a ControllerRevision with the exact JSON bytes that Go would produce. The API
+            // server re-encodes its immutable `data` on every patch, and rejects the patch if the
+            // bytes change.
             if target.kind == Kind::ControllerRevision {
                 canonical(body).into_bytes()
             } else {

@@ -45,7 +45,7 @@ pub(super) fn decode(text: &str) -> Result<Configuration, DecodeError> {
     serde_path_to_error::deserialize(document).map_err(DecodeError::Field)
 }
 
-/// Converts a YAML error. A duplicate key also gets the wording of Go's decoder.
+/// Converts a YAML error. For a duplicate key, appends "key already set", as Go's decoder words it.
 fn yaml_error(error: serde_saphyr::Error) -> DecodeError {
     let message = error.to_string();
     DecodeError::Yaml(if message.contains("duplicate mapping key") {

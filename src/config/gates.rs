@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use lws_core::model::{FieldError, FieldErrorType};
 
 /// All feature gates with their defaults, sorted by name. A gate that is off by default is alpha.
-/// The other gates are stable, and let an installation drop the RBAC permissions of a feature.
+/// The others are stable, and exist so that an installation can disable a feature and drop its RBAC
+/// permissions.
 pub const GATES: &[(&str, bool)] = &[
     ("AutoComputeDomain", false),
     ("ClaimDeletion", true),

@@ -27,8 +27,9 @@ use crate::pages;
 use crate::runtime::SharedRuntime;
 use crate::trimmed::Trimmed;
 
-/// How long a child object may be missing before events are listed. It is also the requeue interval
-/// while a child is missing, because creating a worker pod triggers no reconcile.
+/// How long a pod or worker StatefulSet may be missing before events are listed to find out why.
+/// The set is also requeued at this interval while one is missing, because creating a worker pod
+/// triggers no reconcile.
 pub(super) const GRACE_PERIOD: Duration = Duration::from_secs(5);
 /// The longest interval between two lists of events. It is short, because a rollout that hits a
 /// ResourceQuota waits for the `FailedCreate` event, which can arrive late.
@@ -39,7 +40,8 @@ const EVENTS_PER_PAGE: u32 = 500;
 const MAX_PAGES: usize = 10;
 const MAX_QUOTAS: u32 = 50;
 
-/// The `FailedCreate` events of the LeaderWorkerSets that currently lack children.
+/// A cache of `FailedCreate` events for the LeaderWorkerSets that are missing pods or worker
+/// StatefulSets.
 pub struct CreateFailures {
     client: Client,
     runtime: Arc<SharedRuntime>,
@@ -52,7 +54,8 @@ pub struct CreateFailures {
 struct Lookup {
     next_refresh: Instant,
     backoff: Duration,
-    /// The latest failure message, keyed by the UID of the owner that is missing a child.
+    /// The latest failure message for each StatefulSet, ReplicaSet or leader pod that is missing a
+    /// dependent object, by UID.
     messages: Arc<Mutex<BTreeMap<Uid, String>>>,
     refresh: Option<AbortOnDropHandle<()>>,
     /// Whether the last lookup found a failure.
@@ -83,8 +86,8 @@ impl CreateFailures {
         }
     }
 
-    /// Returns a known reason why a child object cannot be created. `incomplete` maps the UID of
-    /// each owner that is missing a child to the kind of that child.
+    /// Returns a known reason why a pod or worker StatefulSet cannot be created. `incomplete` maps
+    /// the UID of each owner that is missing such an object to the kind of the missing object.
     pub(super) async fn find(
         &self,
         snapshot: &LwsSnapshot,
@@ -105,8 +108,9 @@ impl CreateFailures {
             was_failing: false,
         });
         if is_first && find_true(&lws.status.conditions, REPLICA_FAILURE).is_some() {
-            // The manager has restarted. Wait for the events, so that the status update does not
-            // clear the `ReplicaFailure` condition.
+            // The status reports a failure that is not in memory, so the manager has restarted.
+            // List the events now instead of in the background, or the status update would clear
+            // the `ReplicaFailure` condition.
             let pods = MissingPods::new(snapshot, incomplete);
             let namespace = &lws.key().namespace;
             let messages = explain(self.client.clone(), namespace, incomplete, &pods).await;
@@ -124,8 +128,9 @@ impl CreateFailures {
             })
         };
         if lookup.was_failing && failure.is_none() {
-            // The failure has ended, so reset the backoff. In a rollout under a quota, the next
-            // step is likely to fail for a different owner.
+            // The failure has ended, so reset the backoff to notice the next one quickly. In a
+            // rollout under a ResourceQuota, the pods of the next group are likely to be rejected
+            // too.
             lookup.backoff = GRACE_PERIOD;
             lookup.next_refresh = lookup.next_refresh.min(now + GRACE_PERIOD);
         }
@@ -167,8 +172,9 @@ impl CreateFailures {
     }
 }
 
-/// Returns why each owner is missing a child. A `FailedCreate` event takes precedence over a cause
-/// inferred from ResourceQuotas, because the event quotes the API server.
+/// Returns why each owner in `incomplete` is missing a pod or StatefulSet. A `FailedCreate` event
+/// takes precedence over a cause inferred from ResourceQuotas, because the event quotes the API
+/// server.
 async fn explain(
     client: Client,
     namespace: &str,
@@ -251,7 +257,7 @@ fn latest_messages(mut events: Vec<FailedCreate>) -> BTreeMap<Uid, String> {
 #[derive(Clone, Debug)]
 struct FailedCreate {
     time: Option<Timestamp>,
-    /// The UID of the object that is missing a child.
+    /// The UID of the StatefulSet, ReplicaSet or leader pod whose dependent could not be created.
     owner: Option<Uid>,
     message: Option<String>,
 }

@@ -12,10 +12,12 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 /// A reconcile whose templates are at most this large needs no reservation. Typical templates are
 /// smaller.
 pub(super) const UNRESERVED_BYTES: usize = 128 << 10;
-/// The limit on all reservations in one namespace. A larger reconcile reserves exactly this much.
+/// The total bytes that the reconciles of one namespace may reserve. A reconcile that needs more
+/// reserves this much, so that it can still run.
 const NAMESPACE_BYTES: usize = 4 << 20;
 
-/// The reservations of each namespace, in the unpacked bytes of the templates being reconciled.
+/// Tracks, per namespace, the estimated memory of the decoded templates that running reconciles
+/// hold.
 #[derive(Debug, Default)]
 pub struct MemoryReservations(PerNamespace<Semaphore>);
 

@@ -1,9 +1,9 @@
 //! Tracks each group across reconciles, to time its startup and recovery and to count failures by
 //! node.
 //!
-//! Only the manager that holds the Lease reconciles. It records only what began after its election,
-//! plus earlier failures that no manager has acted on. A sum over all managers therefore counts
-//! nothing twice.
+//! Only the manager that holds the Lease reconciles. It records what began after it acquired the
+//! Lease, plus older failures that no manager has acted on. A sum over all managers therefore
+//! counts nothing twice.
 
 mod removal;
 
@@ -34,8 +34,8 @@ const REMOVALS: [&str; 4] = [
 /// The maximum number of nodes in `node_failures`. Deleted nodes are removed only during a scrape,
 /// so without a scraper the map would grow forever.
 const MAX_FAILED_NODES: usize = 20_000;
-/// How much earlier than a failure its replacement may appear to be created. The timestamps come
-/// from different clocks and are rounded to seconds.
+/// A replacement leader may appear to be created up to this long before the failure that it
+/// follows. The two timestamps come from different clocks and are rounded to seconds.
 const CLOCK_SKEW: SignedDuration = SignedDuration::from_secs(5);
 
 /// The metrics of groups, and the state needed to detect transitions between reconciles.
@@ -109,8 +109,8 @@ struct Outage {
     leader: ObjectKey,
     since: Timestamp,
     failed_at: Timestamp,
-    /// The leader, if it was deleted without a failure. If a rollout turns out to have deleted it,
-    /// the outage is discarded.
+    /// The leader pod, if this outage began with its deletion and not with a reported failure. It
+    /// is kept so that the outage can be discarded if a rollout turns out to have deleted the pod.
     deleted: Option<Arc<Pod>>,
 }
 
@@ -169,8 +169,8 @@ impl GroupMetrics {
     }
 
     /// Updates the metrics after a reconcile of a group. `failure` is the failure that the
-    /// reconcile reported. `has_intervened` says whether it recreated the group, delayed that, or
-    /// marked the group exhausted.
+    /// reconcile reported. `has_intervened` is true if the reconcile recreated the group, started a
+    /// restart backoff, or gave up on recreating the group.
     pub(super) fn observe(
         &self,
         snapshot: &GroupSnapshot,
@@ -193,8 +193,8 @@ impl GroupMetrics {
         };
         // Keep the latest version of the pod, so that the old version's memory can be freed.
         group.leader = leader.clone();
-        // Time only groups created since the election. The previous manager may have timed older
-        // groups.
+        // Measure startup only for groups created since this manager won the leader election. The
+        // previous manager may already have measured older groups.
         let created = leader
             .meta
             .creation_timestamp
@@ -232,15 +232,17 @@ impl GroupMetrics {
             group.unready_since = Some(now);
         }
 
-        // A recreation after a restart backoff is not the first response, because the failure was
-        // already counted when the backoff began.
+        // Count a failure from before this manager's election only if this reconcile is the first
+        // to act on it. If a recreation is pending, the failure was already counted when the
+        // restart backoff began.
         let is_first_response = has_intervened && !leader.is_recreate_pending();
         if let Some(failure) = failure
             && let Some(time) = &failure.time
             && (is_first_response || state.is_since_election(time.0))
         {
             state.blame_node(&mut group, failure);
-            // Assume that a group created before the election was serving until it failed.
+            // Start an outage only for a group that was serving. For a group created before this
+            // manager's election that is unknown, so assume that it was.
             if group.has_served || created.is_none() {
                 state.begin_outage(&mut group, lws, leader, time.0);
             }
@@ -251,9 +253,9 @@ impl GroupMetrics {
         state.groups.insert(leader.key().clone(), group);
     }
 
-    /// Records which leaders a rollout or scale-down may delete, and discards outages that they
-    /// already caused. Both are needed, because a deleted group can be reconciled before or after
-    /// its set.
+    /// Keeps rollouts and scale-downs from counting as outages. Records the leaders that they may
+    /// delete next, and discards the outages of leaders that they already deleted. Both are needed,
+    /// because a deleted group can be reconciled before or after its set.
     pub(super) fn observe_set(&self, set: &SetView<'_>) {
         let lws = set.lws;
         self.observe_scale(lws);
@@ -267,8 +269,8 @@ impl GroupMetrics {
         }
         let previous = state.sets.remove(lws.key());
         let mut removable = previous.map(|it| it.removable).unwrap_or_default();
-        // Keep leaders that are already being deleted, even if the rollout or scale-down was since
-        // undone.
+        // A leader whose planned deletion has begun stays in `removable`, even if the rollout or
+        // scale-down was since undone. Otherwise its deletion would count as an outage.
         let leaders: BTreeMap<_, _> = set.leaders.iter().map(|it| (&it.meta.uid, it)).collect();
         let is_observed = set.is_observed();
         removable.retain(|uid, key| match leaders.get(uid) {
@@ -290,8 +292,9 @@ impl GroupMetrics {
         state.sets.insert(lws.key().clone(), tracked);
     }
 
-    /// Discards the outages that a scale-down of `lws` may have ended. Otherwise the group of a
-    /// later scale-up would count as a slow recovery.
+    /// Discards the ongoing outages of `lws` if it was scaled down, because their groups may never
+    /// be replaced. Otherwise a group from a later scale-up would end an outage, and count as a
+    /// slow recovery.
     fn observe_scale(&self, lws: &Lws) {
         let mut state = self.state.lock();
         let Some(outages) = state.outages.get_mut(lws.key()) else {
@@ -315,8 +318,8 @@ impl GroupMetrics {
         state.roles.insert(role);
     }
 
-    /// Discards the state of a group whose leader is gone. Also records the loss of the leader,
-    /// because no reconcile may have seen it terminating.
+    /// Discards the state of a group whose leader pod is gone. Also starts an outage if needed,
+    /// because the pod can disappear before any reconcile sees it terminating.
     pub(super) fn forget_group(&self, leader: &ObjectKey, now: Timestamp) {
         let mut state = self.state.lock();
         if let Some(mut group) = state.groups.remove(leader) {
@@ -334,9 +337,9 @@ impl GroupMetrics {
         self.retain_roles(&mut state, |role| role.kind != kind || role.set != *set);
     }
 
-    /// Creates the series of `roles` and removes those of all other roles. They start at zero, so
-    /// that `increase()` sees the first event. A node gets a series only after a failure, because a
-    /// cluster can have thousands.
+    /// Creates the series of `roles` at zero, so that `increase()` sees the first event, and
+    /// removes the series of all other roles. Also exports the failure count of each node. Nodes
+    /// without failures get no series, because a cluster can have thousands.
     pub(super) fn export(
         &self,
         register: Registrar<'_>,
@@ -369,7 +372,8 @@ impl GroupMetrics {
     fn retain_roles(&self, state: &mut State, keep: impl Fn(&Role) -> bool) {
         for role in state.roles.iter().filter(|role| !keep(role)) {
             for histograms in self.by_role() {
-                // Ignore a missing series. Before the first scrape, only the observed series exist.
+                // Ignore the error for a missing series. Until the first scrape, a series exists
+                // only if a value was recorded in it.
                 let _ = histograms.remove_label_values(&role.labels());
             }
             let _ = self.refused_evictions.remove_label_values(&role.labels());
@@ -412,8 +416,9 @@ impl State {
         }
         group.has_failed = true;
         let replicas = lws.spec.replicas();
-        // Record no outage during a surge, a surge eviction or a scale-down, because the group may
-        // never be replaced.
+        // Record no outage while the set has more groups than `replicas`, or is starting a
+        // replacement for a group to be evicted. The failed group may then never be replaced, so
+        // its outage would never end.
         if lws.status.replicas > replicas || lws.has_surge_eviction() {
             return;
         }

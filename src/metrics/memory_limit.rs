@@ -2,7 +2,8 @@
 
 use std::fs;
 
-/// The files of cgroup v2 and v1. A container sees its own cgroup at the root.
+/// The files that hold the memory limit in cgroup v2 and v1. A container sees its own cgroup at the
+/// root.
 const FILES: [&str; 2] = [
     "/sys/fs/cgroup/memory.max",
     "/sys/fs/cgroup/memory/memory.limit_in_bytes",

@@ -26,8 +26,8 @@ type Keys = BTreeSet<ObjectKey>;
 pub(super) fn gather(shared: &SharedRuntime, progress: &Progress) -> Result<Vec<MetricFamily>> {
     let registry = Registry::new();
     let register = Registrar(&registry);
-    // Read the sync state before the objects. Alerts treat a set as deleted if a synced manager
-    // does not export it.
+    // Read whether the cache is synced before reading the sets. Otherwise a scrape could report a
+    // synced cache but omit a set, and alerts would treat that set as deleted.
     let synced = register.gauges(
         "lws_cache_synced",
         "Whether the initial LIST of a kind has completed",
@@ -103,7 +103,8 @@ fn export_replicas(register: Registrar<'_>, shared: &SharedRuntime, keys: &Keys)
     Ok(())
 }
 
-/// Exports how often failed groups were recreated, delayed by the restart backoff, or exhausted.
+/// Exports how often lws recreated a failed group, delayed its recreation, or gave up on recreating
+/// it.
 fn export_restarts(register: Registrar<'_>, progress: &Progress, keys: &Keys) -> Result<()> {
     let recreations = register.counters(
         "lws_group_recreations_total",

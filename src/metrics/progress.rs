@@ -40,9 +40,11 @@ pub(super) const RECREATION_LABELS: [(&str, &str); 11] = [
 pub(super) enum Counter {
     /// Recreations that the restart backoff delayed.
     Backoffs,
-    /// Groups exhausted by `maxGroupRestarts` or a `FailGroup` rule.
+    /// Counts groups that lws stopped recreating, because of `maxGroupRestarts` or a `FailGroup`
+    /// rule.
     Exhaustions,
-    /// Recreations, by the label values that `docs/reference/metrics.md` lists.
+    /// Counts recreated groups. `docs/reference/metrics.md` lists the values of `reason` and
+    /// `cause`.
     Recreations {
         reason: &'static str,
         cause: &'static str,
@@ -50,7 +52,7 @@ pub(super) enum Counter {
 }
 
 impl Counter {
-    /// Returns the counter of an intervention.
+    /// Returns the counter for an action that lws took on a failed group.
     fn new(intervention: &Intervention) -> Self {
         let (reason, cause) = match intervention {
             Intervention::Backoff => return Self::Backoffs,
@@ -94,7 +96,8 @@ struct State {
     /// The leader UID and action that were last counted for each group, so that a repeated write
     /// counts once.
     counted: BTreeMap<ObjectKey, (Uid, Discriminant<Intervention>)>,
-    /// The result of [`Progress::blocked`], as of the last reconcile of each DisaggregatedSet.
+    /// Whether the rollout of each slice is blocked, as of the last reconcile of its
+    /// DisaggregatedSet.
     blocked: BTreeMap<ObjectKey, BTreeMap<u32, bool>>,
 }
 
@@ -137,8 +140,8 @@ impl Progress {
                 }
             }
             Planned::Group(snapshot, planned) => {
-                // Count the failure only if all writes succeeded. Otherwise it may come from a
-                // stale cache.
+                // Count the group's failure only if all writes of the reconcile succeeded. If one
+                // failed, the reconcile may have read the failure from a stale cache.
                 let failure = if reconcile.executor.outcome().is_complete() {
                     planned.failure.as_ref()
                 } else {
@@ -163,8 +166,9 @@ impl Progress {
             Planned::DisaggregatedSet(snapshot, planned) => {
                 let conditions = &snapshot.ds.status.conditions;
                 match find_true(conditions, "Progressing") {
-                    // Without old children, the set is being created, scaled or recovered, which is
-                    // not a rollout.
+                    // `Progressing` means a rollout only if LeaderWorkerSets of an old revision
+                    // exist. Otherwise the set is being created, scaled or recovered, so time
+                    // nothing.
                     Some(_) if !snapshot.has_old_children() => {}
                     // A rollout that exceeded `progressDeadlineSeconds` is not complete, so keep
                     // timing it.
@@ -276,8 +280,8 @@ impl Progress {
             .unwrap_or_default()
     }
 
-    /// Returns for each slice, by DisaggregatedSet, whether its rollout is blocked: no role can be
-    /// scaled within `maxSurge` and `maxUnavailable`.
+    /// Returns, for each slice of each DisaggregatedSet, whether its rollout is blocked because no
+    /// role can be scaled within `maxSurge` and `maxUnavailable`.
     pub(super) fn blocked(&self) -> BTreeMap<ObjectKey, BTreeMap<u32, bool>> {
         self.state.lock().blocked.clone()
     }

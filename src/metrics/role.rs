@@ -3,10 +3,10 @@
 use lws_api::names::ds_label;
 use lws_core::model::{Kind, Lws, ObjectKey};
 
-/// A role of a DisaggregatedSet, or a LeaderWorkerSet that is not part of one.
+/// The subject of a metric series: a role of a DisaggregatedSet, or a standalone LeaderWorkerSet.
 ///
-/// Series are labeled by role, not by child LeaderWorkerSet. Otherwise they would restart with
-/// every rollout, and each retired revision would look like an outage.
+/// A role gets a new LeaderWorkerSet in every rollout. If series were labeled by LeaderWorkerSet,
+/// they would restart each time, and the removal of the old one would look like an outage.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Role {
     pub kind: Kind,

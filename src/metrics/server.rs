@@ -144,7 +144,7 @@ async fn handle(
         };
         return (code, format!("{denial}\n")).into_response();
     }
-    // Gathering grows with the cluster, so it must not block a Tokio thread.
+    // Encode on a blocking thread, because gathering the metrics of a large cluster is slow.
     let scrape = tokio::task::spawn_blocking(move || match state.metrics.encode() {
         Ok(text) => text_response(text, accepts_gzip(&headers)),
         Err(error) => {

@@ -64,8 +64,8 @@ fn export_ds(key: &ObjectKey, cache: &Cache, gauges: &Gauges, usage: &mut Usage)
     for role in &ds.spec.roles {
         usage.entry(Role::of_ds(key, &role.name)).or_default();
     }
-    // Iterate over the children, because they include roles that a rollout is removing from the
-    // spec.
+    // Iterate over the owned LeaderWorkerSets instead of `spec.roles`, to include a removed role
+    // whose groups are still running.
     for child in cache.children_of(key) {
         if child.meta.is_controlled_by(&ds.meta.uid) {
             let role = Role::of(child);
@@ -75,9 +75,9 @@ fn export_ds(key: &ObjectKey, cache: &Cache, gauges: &Gauges, usage: &mut Usage)
     }
 }
 
-/// Exports the series for a DisaggregatedSet as a whole, with an empty `role` label. A request
-/// needs all roles of one slice and revision, so each slice and revision counts the ready groups of
-/// its least ready role.
+/// Exports the series for a DisaggregatedSet as a whole, with an empty `role` label. An inference
+/// request needs all roles from the same slice and revision, so only the least ready role of each
+/// counts. For example, 3 ready prefill groups and 1 ready decode group count as 1.
 fn export_matched_groups(ds: &Ds, cache: &Cache, gauges: &Gauges) {
     let mut revisions: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for child in cache.children_of(&ds.meta.key) {
@@ -111,13 +111,14 @@ type Usage = BTreeMap<Role, Unused>;
 /// The resources of the groups that do not serve.
 #[derive(Default)]
 struct Unused {
-    /// The number of [partially scheduled](Members::is_partially_scheduled) groups.
+    /// The number of groups in which some pods occupy nodes or quota, while the cluster lacks
+    /// capacity for the others.
     partially_scheduled_groups: i64,
     accelerators: i64,
 }
 
 impl Unused {
-    /// Adds the groups of `lws`.
+    /// Adds the resources of the groups of `lws` that do not serve.
     fn add(&mut self, lws: &Lws, cache: &Cache) {
         for key in cache.groups_of(lws.key()) {
             let leader = cache.pod(key).filter(|pod| pod.is_leader());

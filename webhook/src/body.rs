@@ -65,7 +65,7 @@ impl BodyReader {
         check_len(self.declared_len.unwrap_or(MAX_BODY_BYTES))
     }
 
-    /// Returns the whole body, including the prefix.
+    /// Returns the whole body, including the bytes that were already read.
     pub(crate) async fn read_to_end(&mut self) -> Result<Vec<u8>, Box<Status>> {
         let mut bytes = Vec::with_capacity(self.capacity()?);
         bytes.extend(std::mem::take(&mut self.prefix));

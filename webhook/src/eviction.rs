@@ -48,8 +48,8 @@ use crate::routes::json_response;
 const MAX_BODY_BYTES: usize = 1 << 20;
 const MAX_BUFFERED_BODIES: usize = 8;
 const MAX_REQUESTS_PER_NAMESPACE: usize = 16;
-/// The time limit for a response. It must be shorter than the webhook's `timeoutSeconds`, after
-/// which the API server would evict the worker itself.
+/// The time limit for this webhook's response. It must be shorter than `timeoutSeconds`. After that
+/// timeout, the API server would ignore the webhook and evict the worker without its leader.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long it usually takes until an eviction is visible in the cache.
 const CACHE_DELAY: Duration = Duration::from_secs(1);
@@ -78,16 +78,18 @@ struct ReviewObject {
     delete_options: Option<DeleteOptions>,
 }
 
-/// The result of an eviction. Its name is the label of `lws_evictions_total`.
+/// The result of an eviction request. The name of the variant is the label value in
+/// `lws_evictions_total`.
 #[derive(strum::IntoStaticStr, strum::VariantNames)]
 #[strum(serialize_all = "snake_case")]
 enum EvictionOutcome {
     Allowed,
-    /// The leader pod with this name was evicted instead.
+    /// The request was for a worker, and its leader pod, which has this name, was evicted instead.
     Forwarded(Arc<str>),
     /// A PodDisruptionBudget or the `disruptionPolicy` refuses the eviction, with this message.
     Blocked(String),
-    /// The group is already being evicted or replaced.
+    /// The client must retry later, for example because the group is already being evicted or
+    /// replaced.
     Waiting,
     NotFound,
     /// The pod's containers have exited, and only the Pod object remains.
@@ -98,7 +100,8 @@ enum EvictionOutcome {
 
 impl From<EvictionOutcome> for Status {
     fn from(outcome: EvictionOutcome) -> Self {
-        // Clients retry only on 429. `kubectl drain` treats 404 as success and aborts otherwise.
+        // Use 429 whenever the client should retry, because clients retry no other code.
+        // `kubectl drain` treats 404 as success, and aborts on any other error.
         let retry = |message: &str| Self::failure(message, "TooManyRequests").with_code(429);
         match outcome {
             EvictionOutcome::Allowed => Self::success(),
@@ -140,7 +143,8 @@ pub struct Evictions {
 }
 
 impl Evictions {
-    /// Creates the endpoint. Both functions read the cache, and are called on a blocking thread.
+    /// Creates the eviction endpoint. `decide` and `report_refusal` read the cache, and are called
+    /// on a blocking thread.
     ///
     /// `report_refusal` is called for each pod whose eviction is passed on to the API server. It
     /// must emit an event and count the refusal if a PodDisruptionBudget is going to refuse that
@@ -207,13 +211,13 @@ impl Evictions {
         };
         let decision = self.decide(&request).await;
         let outcome = if decision == EvictionDecision::Allow {
-            // Apply no deadline here. A timeout is a denial, so a slow cache would block the
-            // eviction of unrelated pods.
+            // Allow the eviction without a deadline. Missing the deadline would refuse it, so a
+            // slow cache would block the eviction of pods that have nothing to do with lws.
             self.allow(request.pod, &options).await
         } else {
-            // Run in a task that continues after the deadline. If an eviction were cancelled after
-            // the API server counted it in the PodDisruptionBudget, it would block the next one for
-            // 2 minutes.
+            // Run the requests in a task that outlives the response deadline. The API server may
+            // already have counted a cancelled eviction in the PodDisruptionBudget, which would
+            // then block the next eviction for 2 minutes.
             let task = tokio::spawn(self.clone().execute(decision, request, options));
             match timeout_at(deadline, task).await {
                 Ok(Ok(Ok(outcome) | Err(outcome))) => outcome,
@@ -249,7 +253,7 @@ impl Evictions {
         read: impl FnOnce() -> T + Send + 'static,
     ) -> Option<T> {
         let permit = self.handler_limits.acquire(namespace, &[]).await;
-        // The thread owns the permit, because it keeps running if the client disconnects.
+        // Move the permit into the thread, which keeps running even if the client disconnects.
         let thread = tokio::task::spawn_blocking(move || {
             let _permit = permit;
             read()
@@ -261,8 +265,9 @@ impl Evictions {
         result.ok()
     }
 
-    /// Allows the eviction of `pod`, and reports if a PodDisruptionBudget is going to refuse it.
-    /// The check runs before the response, because the eviction itself may use up the budget.
+    /// Lets the API server handle the eviction of `pod`. If a PodDisruptionBudget is going to
+    /// refuse it, emits an event and counts the refusal. The budget is checked before responding,
+    /// because a successful eviction may use it up.
     async fn allow(self: &Arc<Self>, pod: ObjectKey, options: &DeleteOptions) -> EvictionOutcome {
         if options.dry_run.is_some() {
             return EvictionOutcome::Allowed;
@@ -273,8 +278,8 @@ impl Evictions {
         EvictionOutcome::Allowed
     }
 
-    /// Sends the API requests that `decision` needs, and returns the outcome for the client. `Err`
-    /// holds the outcome if a request did not succeed, and callers treat it like `Ok`.
+    /// Sends the API requests that `decision` needs, and returns the outcome for the client. `Ok`
+    /// and `Err` both hold that outcome, so that `?` can return early if an API request fails.
     async fn execute(
         self: Arc<Self>,
         mut decision: EvictionDecision,
@@ -315,13 +320,15 @@ impl Evictions {
             };
             let patch = Patch::Merge(patch);
             let mark = pods.patch_metadata(&leader.name, &params, &patch);
-            // Use a separate `in_flight` key. This webhook call may result from our own eviction of
-            // the leader, which already uses the leader's key.
+            // Track this patch under its own key in `in_flight`. If this call results from lws
+            // evicting the leader, the leader's key is already in use, and `send` would skip the
+            // patch.
             let key = leader.sibling(&format!("{}/mark", leader.name));
             let sent = self.send(&key, mark).await;
-            // Refuse the eviction for now if the leader got its eviction-request annotation, or
-            // will get it from another request or the client's retry. After a denial or an error,
-            // evict without a surge group, because the wait might never end.
+            // The patch annotates the leader, which asks the controller to start a replacement
+            // group before the eviction. If the patch succeeded or can be retried, refuse the
+            // eviction for now. If it was denied or failed, the replacement might never start, so
+            // evict without one.
             if let Some(message) = refusal
                 && matches!(
                     sent,
@@ -336,16 +343,17 @@ impl Evictions {
         if let EvictionDecision::EvictLeader { leader, uid, then } = decision {
             let evicted = self.evict_leader(&pods, &leader, &uid, &options).await;
             decision = match (evicted, *then) {
-                // Allow a dry run. The client would retry a 429 forever, because the pod never
-                // disappears.
+                // In a dry run, allow the worker's eviction now. The leader was not really evicted,
+                // so a client that got a 429 would retry forever.
                 (Ok(()), _) if options.dry_run.is_some() => EvictionDecision::Allow,
                 (Ok(()), EvictionDecision::Wait) => {
                     return Ok(EvictionOutcome::Forwarded(leader.name));
                 }
                 (Ok(()), then) => then,
-                // Another request may be evicting the leader, so wait for that instead of refusing.
-                // By the time the client retries, the worker could already be terminating with its
-                // own grace period instead of the requested one.
+                // The leader's eviction failed, possibly because another request is evicting it.
+                // Wait for that request, and then delete the worker with the requested grace
+                // period. If the client had to retry instead, the worker could by then be
+                // terminating with the grace period from its spec.
                 (Err(refusal), EvictionDecision::DeleteWorker(_)) => {
                     self.await_leader_eviction(&request).await.ok_or(refusal)?
                 }
@@ -361,8 +369,8 @@ impl Evictions {
         Ok(match decision {
             EvictionDecision::Allow => self.allow(pod.clone(), &options).await,
             EvictionDecision::Wait => EvictionOutcome::Waiting,
-            // Confirm with the API server, because the cache may be stale and clients do not retry
-            // a 404 or 409.
+            // The cached pod fails a precondition of the eviction. Confirm that with the API
+            // server, because the cache may be stale and clients do not retry a 404 or 409.
             EvictionDecision::Conflict => {
                 match self.send(pod, pods.get_metadata_opt(&pod.name)).await? {
                     None => EvictionOutcome::NotFound,
@@ -400,7 +408,8 @@ impl Evictions {
                 // PodDisruptionBudget.
                 EvictionOutcome::Allowed
             }
-            // The cache changed between two decisions, so the client's retry starts over.
+            // These decisions were handled above, and recur only if the cache changed meanwhile.
+            // Make the client retry, which starts over.
             EvictionDecision::ReadLabels
             | EvictionDecision::ReadNode { .. }
             | EvictionDecision::Delay
@@ -410,8 +419,8 @@ impl Evictions {
     }
 
     /// Waits until the cache shows that another request has evicted the leader, and returns the new
-    /// decision. Gives up after twice [`CACHE_DELAY`], which allows for that eviction being delayed
-    /// once.
+    /// decision. Returns `None` after twice [`CACHE_DELAY`], because the other request may itself
+    /// sleep for one `CACHE_DELAY`.
     async fn await_leader_eviction(
         self: &Arc<Self>,
         request: &EvictionRequest,
@@ -444,9 +453,9 @@ impl Evictions {
         Ok(())
     }
 
-    /// Sends an API request for `pod`. Returns `Waiting` instead if a request for that pod is in
-    /// flight, or if its namespace has too many. Workers that are evicted together thus evict their
-    /// leader only once.
+    /// Sends an API request about `pod`. Returns `Waiting` instead if another request about that
+    /// pod is in flight, or if too many are in flight in its namespace. So if several workers are
+    /// evicted at once, their leader is evicted only once.
     async fn send<T>(
         &self,
         pod: &ObjectKey,
@@ -474,8 +483,9 @@ impl Evictions {
                 kube::Error::Api(status) if status.code == 429 => {
                     EvictionOutcome::Blocked(format!("pod {}: {}", pod.name, status.message))
                 }
-                // RBAC or an admission policy would deny every retry, so let the API server handle
-                // the original eviction. It still applies any PodDisruptionBudget to that pod.
+                // RBAC or an admission policy denied the webhook's own request, and would deny
+                // every retry. Allow the client's eviction, to which the API server still applies
+                // any PodDisruptionBudget.
                 kube::Error::Api(status) if matches!(status.code, 400 | 403 | 422) => {
                     warn!(
                         %pod,
@@ -502,8 +512,8 @@ async fn handle(
     response
 }
 
-/// Builds the eviction of a leader. It omits the client's propagation policy, which could orphan
-/// the workers or stop them first.
+/// Builds the Eviction for a leader pod. It omits the client's `propagationPolicy`, which could
+/// orphan the workers or stop them before the leader.
 fn eviction(leader: &ObjectKey, uid: &Uid, options: &DeleteOptions) -> Eviction {
     Eviction {
         metadata: ObjectMeta {

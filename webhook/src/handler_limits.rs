@@ -11,7 +11,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 const MAX_SMALL_HANDLERS: usize = 6;
 const MAX_LARGE_HANDLERS: usize = 1;
 const MAX_HANDLERS_PER_NAMESPACE: usize = 2;
-/// Maximum body size of a small request. Scanning this much does not stall an async thread.
+/// The maximum body size of a request that counts as small. Up to this size, estimating the parsed
+/// size is fast enough for an async thread.
 const MAX_SMALL_BODY_BYTES: usize = 256 << 10;
 const MAX_SMALL_PARSED_BYTES: usize = 1 << 20;
 
@@ -43,8 +44,9 @@ impl HandlerLimits {
     ) -> Option<[OwnedSemaphorePermit; 2]> {
         let new = || Semaphore::new(MAX_HANDLERS_PER_NAMESPACE);
         let own = self.namespaces.get_or_insert_with(namespace, new);
-        // Take the namespace's permit first, so that its backlog waits here. The shared semaphores
-        // are FIFO, so namespaces then alternate in them.
+        // Take the namespace's permit first, so that a busy namespace has only a few requests in
+        // the queues that all namespaces share. Other namespaces then never wait behind its whole
+        // backlog.
         let permit = own.acquire_owned().await.ok()?;
         let is_small = body.len() <= MAX_SMALL_BODY_BYTES
             && JsonSize::estimate(body).total <= MAX_SMALL_PARSED_BYTES;

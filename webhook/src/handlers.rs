@@ -31,11 +31,11 @@ const MAX_WARNINGS: usize = 64;
 /// The cached inputs for admitting a new pod of one LeaderWorkerSet.
 #[derive(Debug, Default)]
 pub struct PodPolicy {
-    /// Whether a `disruptionPolicy` applies to a leader.
+    /// Whether the LeaderWorkerSet has a `disruptionPolicy`.
     pub has_disruption_policy: bool,
     /// Which new leader pods to deny, so that other groups can use the ResourceQuota first.
     pub leader_denial: LeaderDenial,
-    /// The nodes that the pod should avoid.
+    /// The nodes that the pod should avoid, because groups of its set kept failing there.
     pub avoided_nodes: AvoidedNodes,
 }
 
@@ -68,8 +68,8 @@ pub(crate) enum Webhook {
     /// Mutates StatefulSets and, despite its path, Deployments.
     #[strum(serialize = "/mutate-apps-v1-statefulset")]
     MutateWorkload,
-    /// Validates workloads, and the `scale` subresource of workloads and of a DisaggregatedSet's
-    /// children.
+    /// Validates StatefulSets and Deployments. Also validates the `scale` subresource of those
+    /// kinds and of LeaderWorkerSets that belong to a DisaggregatedSet.
     #[strum(serialize = "/validate-apps-v1-workload")]
     ValidateWorkload,
     #[strum(serialize = "/mutate--v1-pod")]
@@ -77,7 +77,7 @@ pub(crate) enum Webhook {
     /// Allows everything. Upstream's webhook configuration calls it during a migration.
     #[strum(serialize = "/validate--v1-pod")]
     ValidatePod,
-    /// Returns objects unchanged. Upstream's CRDs name it as their conversion webhook.
+    /// The conversion webhook that upstream's CRDs refer to. It returns objects unchanged.
     #[strum(serialize = "/convert")]
     Convert,
 }
@@ -164,13 +164,13 @@ impl Webhook {
         }
         let user = request.user_info.username.as_deref().unwrap_or_default();
         let metadata = if request.sub_resource.as_deref() == Some("scale") {
-            // A Scale has no labels or owners, so look up its object. The user need not be checked,
-            // because the manager never writes a Scale.
+            // A `Scale` has no labels or owners, so look up the object that it scales. The manager
+            // never writes a `Scale`, so it needs no exemption here.
             let key = ObjectKey::new(request.namespace.as_deref()?, &request.name);
             (context.metadata_of)(&Target::new(kind, key))?
         } else if requester::is_manager(user, &context.manager_user) {
-            // Allow the manager's user with any field manager, because upstream sets none when it
-            // scales a role.
+            // Let the lws manager's user scale, whatever `fieldManager` the request names. The
+            // upstream controller names none when it scales a role.
             return None;
         } else {
             replicas::metadata(object)?
@@ -241,8 +241,9 @@ impl Webhook {
                 let mut policy = pod::labeled_lws(object, namespace)
                     .map(|lws| (context.policy_of)(&lws, revision.unwrap_or_default()))
                     .unwrap_or_default();
-                // Add no node affinity against avoided nodes in a dry run. If an admission policy
-                // forbids that affinity, the template would otherwise count as rejected.
+                // In a dry run, do not add the node affinity that avoids failing nodes. If an
+                // admission policy forbids that affinity, the controller's dry run would fail, and
+                // it would treat a valid template as rejected.
                 // Test: `preferences_that_a_policy_forbids_keep_no_group_down`.
                 if request.dry_run {
                     policy.avoided_nodes = AvoidedNodes::default();
@@ -384,7 +385,8 @@ pub(crate) fn status_response(uid: String, status: Status) -> AdmissionResponse 
     response
 }
 
-/// Returns the first field of a path below `spec` or `metadata`, which bounds metric cardinality.
+/// Returns the first field of `path` below `spec` or `metadata`. A metric is labeled with this
+/// field instead of the whole path, to limit its number of series.
 fn top_level_field(path: &str) -> &str {
     let path = path
         .strip_prefix("spec.")

@@ -143,7 +143,8 @@ impl Metrics {
         self.panics.inc();
     }
 
-    /// Counts a denial. For a request that was not validated, `field` is the status reason.
+    /// Counts a denied request. `field` is the invalid field or, if the request failed before
+    /// validation, the `reason` of the returned `Status`.
     pub(crate) fn record_denial(&self, kind: &str, field: &str) {
         self.denied.with_label_values(&[kind, field]).inc();
     }

@@ -20,16 +20,17 @@ pub(crate) struct Owner {
     pub(crate) namespace: String,
 }
 
-/// A shared number of connections or bytes.
+/// A fixed number of connections or bytes, of which clients reserve shares.
 #[derive(Debug)]
 pub(crate) struct ReservationPool {
     capacity: usize,
-    /// Enforces the capacity while evicted holders are still freeing their resources.
+    /// Makes a new reservation wait until the cancelled ones have really been dropped, so that
+    /// `capacity` is never exceeded.
     permits: Arc<Semaphore>,
     reservations: Mutex<Reservations>,
 }
 
-/// The reservations that have not been evicted.
+/// The reservations that the pool has not cancelled.
 #[derive(Debug, Default)]
 struct Reservations {
     /// A logical clock, which provides the ID and `last_used` of each entry.
@@ -62,9 +63,11 @@ impl ReservationPool {
         })
     }
 
-    /// Reserves `amount`, evicting others if necessary. Returns `None` if it is evicted first.
+    /// Reserves `amount` connections or bytes. If the pool is full, cancels reservations of the
+    /// client that uses the most. Returns `None` if `amount` exceeds the capacity, or if this
+    /// reservation is cancelled before it is granted.
     ///
-    /// The caller must drop the reservation promptly once `evicted` is cancelled.
+    /// The pool cancels the reservation through `evicted`. The caller must then drop it promptly.
     pub(crate) async fn reserve(
         self: &Arc<Self>,
         owner: Owner,
@@ -113,12 +116,13 @@ impl Reservations {
         self.entries.values().map(|entry| entry.amount).sum()
     }
 
-    /// Selects the entry to evict. Picks the address that has reserved the most, then its namespace
-    /// that has reserved the most, and then the least recently used entry.
+    /// Selects the reservation to cancel when the pool is full. Picks the IP address that has
+    /// reserved the most, then the namespace with the most from that address, and then its least
+    /// recently used reservation.
     ///
-    /// The address comes first because a direct client can claim any namespace. For example, if the
-    /// API server holds 6 MiB for namespace `a` and 2 MiB for `b`, and another client holds 7 MiB,
-    /// the least recently used request of `a` is evicted.
+    /// The address comes first, because a client that bypasses the API server can claim any
+    /// namespace. For example, if the API server holds 6 MiB for namespace `a` and 2 MiB for `b`,
+    /// and another client holds 7 MiB, a request of `a` is cancelled.
     fn victim(&self) -> Option<u64> {
         let mut usage = BTreeMap::<_, usize>::new();
         for Entry { owner, amount, .. } in self.entries.values() {

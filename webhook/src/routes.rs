@@ -30,9 +30,9 @@ use crate::server::Peer;
 const JSON: &str = "application/json";
 /// Total size of all buffered request and response bodies.
 const BUFFER_BYTES: usize = 32 << 20;
-/// The minimum reservation per request, so that a backlog of small requests reaches the byte limit
-/// before the connection limit. The byte limit affects only the busiest namespace, whereas the
-/// connection limit affects all.
+/// Each request counts as at least this many bytes, so that a flood of small requests fills
+/// [`BUFFER_BYTES`] before it uses up all connections. A full buffer fails only requests of the
+/// busiest namespace, whereas the connection limit affects every namespace.
 const MIN_REQUEST_BYTES: usize = BUFFER_BYTES / (Admission::MAX_CONNECTIONS * 3 / 4);
 
 /// The admission endpoints and the resources that they share.
@@ -123,9 +123,9 @@ impl Admission {
             .record_denial(webhook.kind(), &status.reason);
         reader.discard_rest().await;
 
-        // Respond with an HTTP error instead of a denial. The mutation of workloads relies on
-        // `failurePolicy: Ignore`, which does not apply to denials, and a conversion cannot be
-        // denied.
+        // For these two webhooks, respond with an HTTP error instead of a denial.
+        // `failurePolicy: Ignore` then lets the StatefulSet or Deployment through unmutated,
+        // whereas a denial would block it. A conversion cannot be denied at all.
         if matches!(webhook, Webhook::MutateWorkload | Webhook::Convert) {
             let code = StatusCode::from_u16(status.code).unwrap_or(StatusCode::BAD_REQUEST);
             return (code, status.message).into_response();
@@ -133,9 +133,9 @@ impl Admission {
         json_response(encode(status_response(uid, status)).into())
     }
 
-    /// Buffers the body, waits for a permit and runs the handler. Until it has a permit, the
-    /// request can be evicted from the [`ReservationPool`] by another, and then fails as
-    /// overloaded.
+    /// Buffers the body, waits for a handler permit and runs the handler. If the buffer pool fills
+    /// up before the permit is granted, this request may be cancelled in favor of another, and then
+    /// fails as overloaded.
     async fn process(
         &self,
         webhook: Webhook,
@@ -165,13 +165,13 @@ impl Admission {
         });
         let (body, permit) = queued.await.ok_or_else(overloaded)??;
 
-        // The thread owns the permit, because it keeps running if the client disconnects.
+        // Move the permit into the thread, which keeps running even if the client disconnects.
         let context = self.context.clone();
         let handler = move || (webhook.handle(&body, &context), permit);
         let (response, _permit) = run_blocking(&self.context.metrics, handler).await?;
 
-        // If this reservation is evicted, close the connection. That is the only way to free a
-        // response that the client does not read.
+        // Count the response against the buffer pool. If the pool needs these bytes back, it closes
+        // the connection, which is the only way to free a response that the client does not read.
         let bytes = response?;
         let reservation = self
             .buffers

@@ -31,7 +31,8 @@ use crate::tls::Tls;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum wait for the next request's headers. The API server keeps idle connections this long.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(90);
-/// Maximum time between requests. hyper has no timeout for a client that stops reading.
+/// A connection is closed if no new request starts on it for this long. This catches a client that
+/// stops reading its response, for which hyper has no timeout.
 const STALL_TIMEOUT: Duration = Duration::from_secs(120);
 /// Time that requests in flight may continue after shutdown begins.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);

@@ -38,8 +38,8 @@ impl LastError {
     /// Records an item of the watch stream, and returns whether to log it as a warning.
     fn update<K>(&mut self, event: &watcher::Result<Event<K>>) -> bool {
         let Err(error) = event else {
-            // Reset the count, except on `Init`, which precedes every list attempt and so shows no
-            // recovery.
+            // A successful event resets the error count. `Init` does not, because the watcher emits
+            // it before every LIST, even one that will fail.
             if !matches!(event, Ok(Event::Init)) {
                 self.count = 0;
             }

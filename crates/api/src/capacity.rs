@@ -15,10 +15,10 @@ use crate::schema::is_zero;
 #[serde(rename_all = "camelCase", default)]
 pub struct CapacityPolicy {
     /// Seconds that a group may occupy nodes or quota while one of its pods cannot be scheduled
-    /// (alpha extension). The group can then be recreated, so that another partially scheduled
-    /// group in the namespace gets the capacity. Set it above the time to provision a node.
-    /// Defaults to 300. 0 disables the deadline, and also the reclaiming of capacity from a new
-    /// revision that cannot serve.
+    /// (alpha extension). The group can then be recreated, which frees that capacity for another
+    /// partially scheduled group in the namespace. Set it above the time to provision a node.
+    /// Defaults to 300. 0 disables the deadline. With 0, the groups of a new revision that cannot
+    /// serve are not deleted to free capacity either.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[validate(range(min = 0))]
     pub scheduling_deadline_seconds: Option<i32>,
@@ -76,8 +76,8 @@ impl AvoidNodes {
     }
 
     /// Returns `forSeconds`, or one day if it is absent or not positive. The default is that long
-    /// because half of the GPU faults in the InfiniteHBD trace (arXiv 2502.03885) last over 20
-    /// hours.
+    /// because half of the GPU faults in a published study (InfiniteHBD, arXiv 2502.03885) lasted
+    /// over 20 hours.
     pub fn period(&self) -> Duration {
         positive_seconds(self.for_seconds).unwrap_or(Duration::from_secs(86_400))
     }
@@ -95,13 +95,14 @@ pub const MAX_EVER_AVAILABLE_REVISIONS: usize = 10;
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct NodeFailure {
-    /// Nodes of the failed group, any of which may be the cause. Absent if Kubernetes identified
-    /// the faulty pod. The failure then counts only against the node of that pod.
+    /// Nodes of the failed group, any of which may be the cause. Absent if the cause is known to be
+    /// one node, which the node field then names.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = MAX_AVOIDED_NODES), extend("x-kubernetes-list-type" = "atomic"))]
     pub nodes: Vec<String>,
-    /// Node of the pod that the kubelet rejected, or of the only pod that did not start. If nodes
-    /// is also set, the node of the worker that exited first.
+    /// The node that most likely caused the failure. Its pod was rejected by the kubelet, was the
+    /// only pod of the group that did not start, or was the worker that crashed first. After a
+    /// crash, the failure still counts against every node in the nodes field.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub node: String,
     /// Name of the pod in which the failure was observed.
@@ -114,8 +115,8 @@ pub struct NodeFailure {
     /// node once a group becomes available on that node.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub failed_start: bool,
-    /// Revision of the group, set only while that revision has never been available. Only pods of
-    /// that revision then avoid the nodes.
+    /// Revision of the failed group, if that revision has never been available. Its template may
+    /// then be the cause, so only pods of that revision avoid the nodes.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub revision: String,
     /// A device of the group that its kubelet reported as Unhealthy, and the node that has it.
@@ -142,21 +143,23 @@ pub const MAX_RECLAIMED_GROUPS: usize = 100;
 /// The maximum length of `status.reclaims.avoidedDomains`.
 pub const MAX_AVOIDED_DOMAINS: usize = 32;
 
-/// The groups whose capacity (nodes and quota) is reclaimed under schedulingDeadlineSeconds.
+/// The groups that were deleted to free their nodes and quota, because of
+/// schedulingDeadlineSeconds.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ReclaimStatus {
-    /// Groups that are deleted in the current round, a series of reclaims in the namespace. Their
-    /// replacements are not scheduled until the round ends, which is when no further group can be
-    /// reclaimed.
+    /// Groups that were deleted to free their capacity in the current round. A round is a series of
+    /// such deletions in the namespace, and ends when no further group can be deleted. The
+    /// replacement groups are not scheduled until then.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = MAX_RECLAIMED_GROUPS), extend("x-kubernetes-list-type" = "atomic"))]
     pub groups: Vec<ReclaimedGroup>,
-    /// Number of consecutive rounds of reclaims after which no group was fully scheduled. Each
-    /// doubles the delay from roundEndTime to the next reclaim.
+    /// Number of consecutive rounds (series of deletions to free capacity) after which still no
+    /// group was fully scheduled. Each such round doubles the delay from roundEndTime to the next
+    /// deletion.
     #[serde(skip_serializing_if = "is_zero")]
     pub unsuccessful_rounds: i32,
-    /// Time at which the last round of reclaims ended.
+    /// Time at which the last round (a series of deletions to free capacity) ended.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub round_end_time: Option<Time>,
     /// Topology domains that were too small for a group that must fit in one domain. The
@@ -174,15 +177,16 @@ pub struct ReclaimedGroup {
     #[serde(skip_serializing_if = "String::is_empty")]
     pub group: String,
     /// Revision of the group. While a ResourceQuota is exceeded, new leader pods of this revision
-    /// are denied until the round of reclaims ends.
+    /// are denied until the current series of deletions ends, so that they do not take the freed
+    /// quota back.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub revision: String,
     /// UID of the group's leader pod.
     #[serde(rename = "leaderUID", skip_serializing_if = "String::is_empty")]
     pub leader_uid: String,
-    /// Leader pod of the group that needs the reclaimed capacity, or its set if a ResourceQuota
-    /// rejects that pod. Absent if the reclaimed group is a surge group, or leaves a topology
-    /// domain that is too small.
+    /// Name of the leader pod whose group needs the nodes or quota of the deleted group. If a
+    /// ResourceQuota prevents the creation of that pod, the name of its set instead. Absent if the
+    /// deletion is for no particular group, for example because a topology domain was too small.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub competitor: Option<String>,
     /// Time of the decision to reclaim the group.

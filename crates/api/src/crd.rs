@@ -87,8 +87,8 @@ impl EmbeddedSchemas {
         })
     }
 
-    /// Returns the Kubernetes schema that replaces `schema`, if `schema` is the placeholder that
-    /// the types in [`crate::template`] derive.
+    /// Returns the full Kubernetes schema to embed, if `schema` is the placeholder for a pod or
+    /// claim template (see [`crate::template`]).
     fn for_placeholder(&self, schema: &Map<String, Value>) -> Option<&Value> {
         match schema.get("format")?.as_str()? {
             POD_TEMPLATE_FORMAT => Some(&self.pod_template),
@@ -195,7 +195,8 @@ fn replace_placeholder(placeholder: &Map<String, Value>, replacement: &Value) ->
 
 /// Corrects the keywords of one schema node.
 fn normalize_keywords(schema: &mut Map<String, Value>) {
-    // Remove `nullable`, because the API server does not default an explicit null in such a field.
+    // Remove `nullable`, so that an explicit null gets the field's default. The API server does not
+    // default a null in a nullable field.
     schema.remove("nullable");
     // Remove the derived default of `leaderWorkerTemplate`, so that the API server rejects a spec
     // without this required field.
@@ -213,7 +214,8 @@ fn normalize_keywords(schema: &mut Map<String, Value>) {
     if schema.get("format").is_some_and(|format| format == "int32") {
         schema.entry("maximum").or_insert(i32::MAX.into());
     }
-    // Convert the bounds to integers, because the CRD type of k8s-openapi stores them as floats.
+    // Convert `minimum` and `maximum` back to integers. The CRD type of k8s-openapi stores them as
+    // floats, so 1 would be published as 1.0.
     for bound in ["minimum", "maximum"] {
         if let Some(whole) = schema
             .get(bound)

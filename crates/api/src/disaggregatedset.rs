@@ -120,7 +120,7 @@ pub struct DisaggregatedSetSpec {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[validate(range(min = 0))]
     pub min_ready_seconds: Option<i32>,
-    /// Seconds without progress after which the Stalled condition reports a rollout (alpha
+    /// Seconds that a rollout may make no progress before the Stalled condition is set (alpha
     /// extension). The rollout is not rolled back. A role's spec can override this field. Unlimited
     /// if unset.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -185,7 +185,7 @@ impl DisaggregatedSetSpec {
         overridden.or(self.revision_history_limit)
     }
 
-    /// Returns when a scale-down takes effect during a rollout.
+    /// Returns the policy for a scale-down during a rollout.
     pub fn scale_down_policy(&self) -> ScaleDownPolicy {
         self.scaling_policy
             .as_ref()
@@ -193,7 +193,7 @@ impl DisaggregatedSetSpec {
             .unwrap_or_default()
     }
 
-    /// Returns when a scale-up takes effect during a rollout.
+    /// Returns the policy for a scale-up during a rollout.
     pub fn scale_up_policy(&self) -> ScaleUpPolicy {
         self.scaling_policy
             .as_ref()
@@ -383,17 +383,18 @@ pub const DEFAULT_SUB_ROLE_SCALE_DELAY_SECONDS: i32 = 2;
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ScalingPolicy {
-    /// Deferred (default) removes updated groups that exceed a lowered replica count only after the
-    /// rollout. Immediate removes them during the rollout, as far as maxUnavailable allows.
+    /// Determines when a scale-down during a rollout removes surplus groups that are already
+    /// updated. Deferred (default) removes them after the rollout. Immediate removes them during
+    /// the rollout, as far as maxUnavailable allows.
     #[serde(
         deserialize_with = "empty_as_absent",
         skip_serializing_if = "Option::is_none"
     )]
     #[schemars(extend("default" = "Deferred"))]
     pub scale_down_during_rollout: Option<ScaleDownPolicy>,
-    /// Deferred (default) adds the groups of a raised replica count at the pace of the rollout, as
-    /// new groups become ready. Immediate adds them at once, with the new templates (alpha, newer
-    /// than upstream v1.0.0).
+    /// Determines when a scale-up during a rollout adds its groups (alpha, newer than upstream
+    /// v1.0.0). Deferred (default) adds them gradually, as updated groups become ready. Immediate
+    /// adds them at once, with the new templates.
     #[serde(
         deserialize_with = "empty_as_absent",
         skip_serializing_if = "Option::is_none"
@@ -401,10 +402,10 @@ pub struct ScalingPolicy {
     #[schemars(extend("default" = "Deferred"))]
     pub scale_up_during_rollout: Option<ScaleUpPolicy>,
     /// Seconds for which replica changes of a role's sub-roles are collected and then applied
-    /// together, so that groups switch sub-roles without a restart (alpha, newer than upstream
-    /// v1.0.0). Applies to roles with several sub-roles, at least one of them External. Does not
-    /// apply during a rollout, or when a sub-role is scaled up from 0. Defaults to 2; 0 disables
-    /// the delay.
+    /// together (alpha, newer than upstream v1.0.0). If one sub-role shrinks and another grows in
+    /// that time, groups move between them without a restart. Applies to roles with several
+    /// sub-roles, at least one of them External. Does not apply during a rollout, or when a
+    /// sub-role is scaled up from 0. Defaults to 2; 0 disables the delay.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 60), extend("default" = 2))]
     pub sub_role_scale_delay_seconds: Option<i32>,
@@ -575,8 +576,8 @@ pub struct ReplicaStatus {
     #[serde(skip_serializing_if = "is_zero")]
     pub updated_replicas: i32,
     /// Number of groups that have been ready for minReadySeconds (newer than upstream v1.0.0). A
-    /// group counts only if, in its slice and revision, every role and sub-role with replicas has a
-    /// ready group.
+    /// group counts only if every other role and sub-role also has a ready group in the same slice
+    /// and revision. Those scaled to 0 are exempt.
     #[serde(skip_serializing_if = "is_zero")]
     pub available_replicas: i32,
     /// Available groups that the MinimumReplicasAvailable condition requires: the desired groups

@@ -1,6 +1,6 @@
-//! The spec fields that upstream v1.0.0 lacks.
+//! The spec fields that upstream (kubernetes-sigs/lws) v1.0.0 lacks.
 //!
-//! A client that reads a set into upstream's Go types and writes it back removes them.
+//! These fields are lost if a client reads a set into upstream's Go types and writes it back.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -53,7 +53,8 @@ pub fn added_fields(spec: &Value) -> BTreeSet<AddedField<'_>> {
                 fields.insert(AddedField { role, name });
             }
         }
-        // Skip a spec with `roles`, because v1.0.0 has the `placementPolicy` of a DisaggregatedSet.
+        // Skip the top-level spec of a DisaggregatedSet (the one with `roles`), because its
+        // `placementPolicy` already exists in upstream v1.0.0.
         if is_set(PLACEMENT_POLICY) && !is_set("roles") {
             let name = PLACEMENT_POLICY;
             fields.insert(AddedField { role, name });

@@ -15,22 +15,22 @@ pub const MAX_RECENT_FAILURES: usize = 10;
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct FailurePolicy {
-    /// Termination grace period in seconds for the pods of a group that fails because a container
-    /// restarted, a deadline passed or a node was lost (alpha extension). It applies only if it is
-    /// shorter than the pod's own period. It does not apply to pods on a lost node, or in rollouts,
-    /// scale-downs, deletions and evictions. Defaults to 2. 0 disables it.
+    /// Shortens the termination grace period of a failed group's pods to at most this many seconds
+    /// (alpha extension). It applies after a container restart, a missed deadline or a node loss,
+    /// but not to the pods on the lost node. Rollouts, scale-downs, deletions and evictions are not
+    /// affected. Defaults to 2. 0 disables it.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub crash_grace_period_seconds: Option<i32>,
-    /// Seconds that a group may take to become ready, counted from when all its pods are bound to
-    /// nodes (alpha extension). The group is then recreated. Several overdue groups are recreated
-    /// in sequence. Unlimited if unset.
+    /// Seconds that a group may take to become ready before it is recreated, counted from when all
+    /// its pods are bound to nodes (alpha extension). Several overdue groups are recreated in
+    /// sequence. Unlimited if unset.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub startup_deadline_seconds: Option<i32>,
-    /// Seconds that a pod may be unready after its group was ready once (alpha extension). The
-    /// group is then recreated. Several unready groups are recreated in sequence. Defaults to 120.
-    /// 0 disables it.
+    /// Seconds that a pod may be unready before its group is recreated (alpha extension). Applies
+    /// only to a group that has been ready. Several unready groups are recreated in sequence.
+    /// Defaults to 120. 0 disables it.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub unready_deadline_seconds: Option<i32>,
@@ -83,9 +83,10 @@ pub(crate) fn enabled(seconds: i32) -> Option<i32> {
 pub struct NodeLostPolicy {
     /// Seconds that a node may be not Ready or deleted before the groups with a pod on it are
     /// recreated (alpha extension). This does not count toward maxGroupRestarts. Defaults to 30, or
-    /// to 0 with restartPolicy None. 0 disables it. If unset, a group that has not otherwise failed
-    /// is recreated only if it can be replaced. For an Ordinal group, that requires
-    /// forceDeleteAfterSeconds.
+    /// to 0 with restartPolicy None. 0 disables it. Omitting the field differs from setting it to
+    /// 30: if it is omitted, a group that has not failed is kept while its replacement could not
+    /// start. With groupIdentity Ordinal, a replacement must wait for the lost node unless
+    /// forceDeleteAfterSeconds is set.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub after_seconds: Option<i32>,
@@ -173,9 +174,9 @@ pub struct ExitCodes {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
 #[schemars(transform = remove_description)]
 pub enum ExitCodeOperator {
-    /// The code is listed.
+    /// Matches the listed exit codes.
     In,
-    /// The code is neither listed nor 0.
+    /// Matches any exit code that is not listed, except 0.
     NotIn,
 }
 
@@ -202,7 +203,7 @@ pub struct FailingRevision {
     pub revision: String,
     /// The kind of fault, such as ImagePullError or CrashLoop.
     pub reason: String,
-    /// The pod or group that showed the fault.
+    /// A message that names the pod or group with the fault.
     pub message: String,
     /// Time since which the revision has been failing.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -225,7 +226,8 @@ pub struct RecentFailure {
     /// Name of the container, if one terminated.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub container: Option<String>,
-    /// Node of the pod. Absent if the failed pod is unknown, in which case pod names the leader.
+    /// Node of the failed pod. Absent if it is not known which pod failed. The pod field then names
+    /// the leader.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
     /// CamelCase cause, such as OOMKilled, Deleted or StartupDeadlineExceeded.
@@ -234,13 +236,14 @@ pub struct RecentFailure {
     /// Exit code of the container.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub exit_code: Option<i32>,
-    /// End of the container's termination message, the kubelet's message for a pod that it evicted
-    /// or rejected, or else a description of the failure.
+    /// Details of the failure: the end of the container's termination message, or the kubelet's
+    /// reason for evicting or rejecting the pod. If neither exists, a description by the
+    /// controller.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 1024))]
     pub message: Option<String>,
-    /// Whether the group had never been ready. Set only if failurePolicy, capacityPolicy or
-    /// disruptionPolicy tracks readiness.
+    /// Whether the group failed before it was ever ready. Set only if the set has a failurePolicy,
+    /// capacityPolicy or disruptionPolicy, without which past readiness is not recorded.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub failed_start: bool,
     /// Time of the failure.

@@ -1,7 +1,7 @@
 //! Estimates the memory of parsed JSON without parsing it.
 //!
-//! A limit on the text is not enough: the 8 bytes of `{"a":1},` take about 700 as a
-//! [`serde_json::Value`].
+//! Limiting the length of the text would not bound that memory: the 8 bytes of `{"a":1},` take
+//! about 700 bytes as a [`serde_json::Value`].
 
 /// The bytes of one B-tree node, which every non-empty JSON object allocates.
 const OBJECT_BYTES: usize = 640;
@@ -9,7 +9,7 @@ const OBJECT_BYTES: usize = 640;
 const ARRAY_BYTES: usize = 128;
 /// The bytes of each further element or field, including unused allocated space.
 const ELEMENT_BYTES: usize = 128;
-/// Copies of each input byte: in the parsed value, the patch and the response.
+/// How often each input byte is held in memory: in the parsed value, the patch and the response.
 const COPIES: usize = 3;
 /// Nesting depth of `request.object` and `request.oldObject` in an AdmissionReview.
 const OBJECT_DEPTH: usize = 3;
@@ -19,7 +19,8 @@ const OBJECT_DEPTH: usize = 3;
 pub struct JsonSize {
     /// The estimate for the whole document.
     pub total: usize,
-    /// In an AdmissionReview, the largest field of the request: normally the new or old object.
+    /// For an AdmissionReview: the estimate for the largest field of `request`, normally `object`
+    /// or `oldObject`.
     pub largest_object: usize,
 }
 
@@ -27,7 +28,8 @@ impl JsonSize {
     /// Returns whether the estimate for well-formed `json` is above `max_bytes`. Short texts are
     /// not scanned.
     pub fn exceeds(json: &[u8], max_bytes: usize) -> bool {
-        // The densest input is nested objects, each of which needs at least the five bytes `{"":}`.
+        // Skip the scan if even the worst input of this length fits. The worst is nested objects,
+        // which allocate one object for every five bytes (`{"":}`).
         let most_per_byte = OBJECT_BYTES / 5 + COPIES;
         json.len() > max_bytes / most_per_byte && Self::estimate(json).total > max_bytes
     }

@@ -201,10 +201,10 @@ pub struct LeaderWorkerSetSpec {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[validate(range(min = 0))]
     pub min_ready_seconds: Option<i32>,
-    /// Seconds without progress after which the Stalled condition reports a rollout (alpha
-    /// extension). The rollout is not rolled back, but replaces no further group until its new
-    /// groups are available. With maxUnavailable 0, the old revision can reclaim the capacity of a
-    /// failing revision before the deadline. Unlimited if unset.
+    /// Seconds that a rollout may make no progress before it stops and the Stalled condition is set
+    /// (alpha extension). A stopped rollout is not rolled back, and continues if its new groups
+    /// become available. With maxUnavailable 0, setting this field also lets the controller delete
+    /// failing new groups before the deadline, if old groups need their nodes. Unlimited if unset.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub progress_deadline_seconds: Option<i32>,
@@ -300,9 +300,9 @@ impl LeaderWorkerSetSpec {
         self.placement_policy.as_ref()?.subgroup_topology()
     }
 
-    /// Sets `placement_policy` to the effective placement, in canonical form. If the field requests
-    /// no exclusive placement for groups or subgroups, the corresponding `exclusive-topology`
-    /// annotation applies.
+    /// Sets `placement_policy` to the placement that applies, in canonical form. For groups and for
+    /// subgroups, an exclusive placement in the field wins. Otherwise the `exclusive-topology` or
+    /// `subgroup-exclusive-topology` annotation applies.
     pub fn with_effective_placement(
         mut self,
         annotations: Option<&BTreeMap<String, String>>,
@@ -357,8 +357,8 @@ pub struct LeaderWorkerTemplate {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub max_group_restarts: Option<i32>,
-    /// Exponential backoff before a failed group is recreated, counted from the creation of its
-    /// leader pod (alpha). No delay if unset.
+    /// Exponential backoff before a failed group is recreated (alpha). The delay counts from the
+    /// creation of the group's leader pod. No delay if unset.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restart_backoff: Option<RestartBackoff>,
     /// Splits each group into subgroups of subGroupSize pods, which placementPolicy.subGroup can
@@ -369,8 +369,9 @@ pub struct LeaderWorkerTemplate {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
     pub volume_claim_templates: Option<Vec<ClaimTemplate>>,
-    /// Lifecycle of the claims created from volumeClaimTemplates. If both rules are Delete in a
-    /// role of a DisaggregatedSet, a finished rollout also deletes the claims of the old revision.
+    /// Lifecycle of the claims created from volumeClaimTemplates. In a DisaggregatedSet, if
+    /// whenDeleted and whenScaled are both Delete, a finished rollout also deletes the claims of
+    /// the old revision.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub persistent_volume_claim_retention_policy: Option<ClaimRetentionPolicy>,
 }
@@ -595,19 +596,19 @@ impl RestartBackoff {
 pub struct DisruptionPolicy {
     /// Maximum unavailable groups after an eviction (alpha extension): a number, or a percentage of
     /// replicas (rounded up). Cannot be combined with minAvailable. Defaults to 1 if neither is
-    /// set. 100% allows every eviction. If a DisaggregatedSet slice can only leave its topology
-    /// domain as a whole, its groups count as one.
+    /// set. 100% allows every eviction. If all groups of a DisaggregatedSet slice must move to
+    /// another topology domain together, they count as one group.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_unavailable: Option<IntOrString>,
     /// Minimum ready groups after an eviction (alpha extension): a number, or a percentage of
     /// replicas (rounded up). Cannot be combined with maxUnavailable.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub min_available: Option<IntOrString>,
-    /// Maximum seconds for which the eviction of a ready group is refused while a surge group
-    /// starts in its place (alpha extension). Set it above the time to provision nodes and load the
-    /// model, and below the timeout of the drain. By default, a group is replaced only after its
-    /// eviction. An Ordinal group also gets a surge group while a stuck pod or a lost node blocks
-    /// its replacement.
+    /// Makes the eviction of a ready group wait up to this many seconds, while a temporary extra
+    /// group (a surge group) starts in its place (alpha extension). Set it above the time to
+    /// provision nodes and load the model, and below the timeout of the drain. If unset, a group is
+    /// replaced only after its eviction. With groupIdentity Ordinal, a surge group also stands in
+    /// for a group that a stuck pod or a lost node keeps from restarting.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[validate(range(min = 1))]
     pub wait_for_replacement_seconds: Option<i32>,
@@ -722,19 +723,22 @@ pub struct LeaderWorkerSetStatus {
     /// failed group's leader (alpha extension).
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub node_failures: BTreeMap<String, NodeFailure>,
-    /// Revisions that have or recently had an available group (alpha extension). Their groups take
-    /// precedence when capacity is scarce. Only their failures make the pods of other revisions
-    /// avoid nodes.
+    /// Revisions (versions of the template) that have or recently had an available group (alpha
+    /// extension). Their groups take precedence when nodes or quota are scarce. A node on which
+    /// they fail is avoided by all revisions. The failures of any other revision affect only that
+    /// revision.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = MAX_EVER_AVAILABLE_REVISIONS), extend("x-kubernetes-list-type" = "atomic"))]
     pub ever_available_revisions: Vec<String>,
-    /// Revisions whose groups were scheduled but do not start (alpha extension). The old revision
-    /// can reclaim the capacity of a failing new revision.
+    /// Revisions (versions of the template) whose groups were scheduled but do not start (alpha
+    /// extension). The controller may delete the groups of a failing new revision to free nodes or
+    /// quota for the old revision.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = MAX_EVER_AVAILABLE_REVISIONS), extend("x-kubernetes-list-type" = "atomic"))]
     pub failing_revisions: Vec<FailingRevision>,
-    /// Keys of the terminating groups that get no replacement, for example after a scale-down, with
-    /// groupIdentity Hash (alpha extension). New leaders do not wait for these groups to be gone.
+    /// With groupIdentity Hash: the keys of the terminating groups that get no replacement, for
+    /// example after a scale-down (alpha extension). New groups can start before these groups are
+    /// gone.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = MAX_UNREPLACED_GROUPS), extend("x-kubernetes-list-type" = "atomic"))]
     pub unreplaced_groups: Vec<String>,
@@ -745,7 +749,7 @@ pub struct LeaderWorkerSetStatus {
     /// extension).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dry_run_failure: Option<DryRunFailure>,
-    /// Groups that were deleted to reclaim their nodes and quota, under
+    /// Groups that were deleted to free their nodes and quota for other groups, because of
     /// capacityPolicy.schedulingDeadlineSeconds (alpha extension).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reclaims: Option<ReclaimStatus>,

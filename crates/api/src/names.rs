@@ -14,9 +14,9 @@ pub const WATCH_FAILED: &str = "WatchFailed";
 pub const WATCH_RECOVERED: &str = "WatchRecovered";
 /// Field manager of merge patches to StatefulSets.
 ///
-/// Under [`FIELD_MANAGER`], a patch would leave an `Update` entry in `managedFields`, as a create
-/// does. The controller converts that entry to `Apply`, which would overwrite the record of its
-/// last server-side apply.
+/// It differs from [`FIELD_MANAGER`] so that a patch is not mistaken for the object's creation, as
+/// both leave an `Update` entry in `managedFields`. lws converts a creation's entry to `Apply`,
+/// which would overwrite the record of its last server-side apply.
 pub const PATCH_FIELD_MANAGER: &str = "lws-patch";
 /// Reporting controller of events about a LeaderWorkerSet.
 pub const REPORTING_CONTROLLER: &str = "leaderworkerset";
@@ -61,16 +61,16 @@ pub mod annotation {
     /// Topology key. Each subgroup gets its own topology domain.
     pub const SUBGROUP_EXCLUSIVE_TOPOLOGY: &str =
         "leaderworkerset.sigs.k8s.io/subgroup-exclusive-topology";
-    /// `true` on a ControllerRevision whose data records the exclusive placement. If such a
-    /// revision has no placement, the set had none.
+    /// `true` on a ControllerRevision that stores the set's exclusive placement settings, if it has
+    /// any. Without this annotation, missing settings may just not have been recorded.
     pub const PLACEMENT_RECORDED: &str = "leaderworkerset.sigs.k8s.io/placement-recorded";
     /// If present, `RecreateGroupOnPodRestart` behaves like `RecreateGroupAfterStart`.
     pub const RECREATE_AFTER_START: &str =
         "leaderworkerset.sigs.k8s.io/experimental-recreate-group-after-start";
     /// Number of pods in the group, including the leader.
     pub const SIZE: &str = "leaderworkerset.sigs.k8s.io/size";
-    /// Last applied `spec.replicas`, on the leader workload. Used to detect scaling during a
-    /// rollout.
+    /// On the leaders' StatefulSet or Deployment: the set's `spec.replicas` as last applied. Used
+    /// to detect scaling during a rollout.
     pub const REPLICAS: &str = "leaderworkerset.sigs.k8s.io/replicas";
     /// On the leader StatefulSet or Deployment, while old groups exist: the number of groups before
     /// the rollout.
@@ -81,17 +81,17 @@ pub mod annotation {
     /// A part of a spec as YAML, set by the user on a LeaderWorkerSet or DisaggregatedSet.
     /// Admission merges it into the spec. An extension.
     pub const OVERRIDES: &str = "leaderworkerset.sigs.k8s.io/overrides";
-    /// `true` on the leader workload while its rollout is stopped because it missed the progress
-    /// deadline. An extension.
+    /// `true` on the leaders' StatefulSet or Deployment while the rollout is stopped because it
+    /// missed `progressDeadlineSeconds`. An extension.
     pub const ROLLOUT_STALLED: &str = "leaderworkerset.sigs.k8s.io/rollout-stalled";
-    /// On the leader Deployment, while a paused or stalled rollout is scaled up: the number of
-    /// groups that ReplicaSets without a ready group may keep. An extension.
+    /// On the leader Deployment, if the set is scaled up while its rollout is paused or stalled:
+    /// the maximum replicas of the ReplicaSets that have no ready group. An extension.
     pub const ROLLOUT_UNREADY_LIMIT: &str = "leaderworkerset.sigs.k8s.io/rollout-unready-limit";
-    /// On the leader StatefulSet or Deployment: the number of surge groups that were added to
-    /// replace groups before their eviction. An extension.
+    /// On the leader StatefulSet or Deployment: the number of extra (surge) groups that stand in
+    /// for groups that are to be evicted. An extension.
     pub const SURGE_EVICTION_REPLICAS: &str = "leaderworkerset.sigs.k8s.io/surge-eviction-replicas";
-    /// On the leader workload: changes whenever the controller submits the pod template again
-    /// without a new revision.
+    /// On the leaders' StatefulSet or Deployment: a value that changes whenever lws rewrites the
+    /// pod template without a new revision, for example to undo a manual edit.
     pub const TEMPLATE_RESTORED: &str = "leaderworkerset.sigs.k8s.io/template-restored";
     /// A time, on a StatefulSet or Deployment whose pods cannot be created. Each change makes its
     /// controller try again.
@@ -101,17 +101,21 @@ pub mod annotation {
     pub const SKIP_DRY_RUN: &str = "leaderworkerset.sigs.k8s.io/skip-template-dry-run";
     /// Time of the last `kubectl rollout restart`, on pod templates.
     pub const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
-    /// On a set: its resourceVersion before the last `kubectl lws rollout undo`. Only the update of
-    /// that version may restore an earlier [`RESTARTED_AT`] unconditionally. An extension.
+    /// On a set: its resourceVersion just before the last `kubectl lws rollout undo`. The webhook
+    /// recognizes the undo by this value, and lets it restore an earlier [`RESTARTED_AT`] time. An
+    /// extension.
     pub const UNDONE_VERSION: &str = "leaderworkerset.sigs.k8s.io/undone-version";
     /// Name of the leader pod, on workers.
     pub const LEADER_NAME: &str = "leaderworkerset.sigs.k8s.io/leader-name";
     /// `<hostname>.<subdomain>.<namespace>` of the leader, on workers.
     pub const LEADER_ADDRESS: &str = "leaderworkerset.sigs.k8s.io/leader-address";
-    /// `Hash`, on the pods of a LeaderWorkerSet with Hash identity. On a set: the `groupIdentity`
-    /// that updates keep after it was removed from the [`OVERRIDES`] annotation or changed there.
+    /// On a pod: `Hash` if that is the `groupIdentity` of its set.
+    ///
+    /// On a set: the `groupIdentity` that the [`OVERRIDES`] annotation originally chose. The set
+    /// keeps that value although the override was later changed or removed.
     pub const GROUP_IDENTITY: &str = "leaderworkerset.sigs.k8s.io/group-identity";
-    /// `UniquePerReplica`, on leaders with that policy (camel case in the key).
+    /// `UniquePerReplica`, on the leaders of a set with that `subdomainPolicy`. Unlike the other
+    /// keys, this one is in camel case.
     pub const SUBDOMAIN_POLICY: &str = "leaderworkerset.sigs.k8s.io/subdomainPolicy";
     /// Number of pods in a subgroup.
     pub const SUBGROUP_SIZE: &str = "leaderworkerset.sigs.k8s.io/subgroup-size";
@@ -119,39 +123,43 @@ pub mod annotation {
     pub const SUBGROUP_POLICY_TYPE: &str = "leaderworkerset.sigs.k8s.io/subgroup-policy-type";
     /// `true` on workers whose leader requests TPUs.
     pub const LEADER_REQUESTS_TPUS: &str = "leaderworkerset.sigs.k8s.io/leader-requests-tpus";
-    /// `Parallel` on leaders, so that the policy still applies after the LeaderWorkerSet is
-    /// deleted. On a set: the `podTerminationPolicy` that updates keep after it was removed from
-    /// the [`OVERRIDES`] annotation or changed there.
+    /// On a leader: `Parallel` if that is its `podTerminationPolicy`, which then applies even after
+    /// the set is deleted.
+    ///
+    /// On a set: the policy that the [`OVERRIDES`] annotation originally chose. The set keeps that
+    /// policy although the override was later changed or removed.
     pub const POD_TERMINATION_POLICY: &str = "leaderworkerset.sigs.k8s.io/pod-termination-policy";
     /// JSON map from `<revision>/<group index>` to restart count, on the LeaderWorkerSet.
     pub const GROUP_RESTART_COUNTS: &str = "leaderworkerset.sigs.k8s.io/group-restart-counts";
-    /// JSON map from each key of [`GROUP_RESTART_COUNTS`] to a digest of the UID of the last leader
-    /// whose restart was counted. It keeps a retry from counting a restart twice. Newer than
-    /// upstream v1.0.0.
+    /// JSON map from each key of [`GROUP_RESTART_COUNTS`] to a digest of a leader's UID. It
+    /// identifies the leader whose restart was counted last, so that a retry does not count that
+    /// restart twice. Newer than upstream v1.0.0.
     pub const GROUP_RESTART_CHARGED_LEADERS: &str =
         "leaderworkerset.sigs.k8s.io/group-restart-charged-leaders";
     /// Digest of the UIDs of a group's workers, on its leader. Newer than upstream v1.0.0.
     pub const WORKER_UIDS: &str = "leaderworkerset.sigs.k8s.io/worker-uids";
-    /// UID of the leader that [`WORKER_UIDS`] was written to.
+    /// On a leader: its UID at the time that [`WORKER_UIDS`] was written.
     pub const WORKER_UIDS_LEADER: &str = "leaderworkerset.sigs.k8s.io/worker-uids-leader";
     /// `true` on the leader of an exhausted group: one that exceeded its restart limit,
     /// `maxGroupRestarts`, or matched a `FailGroup` rule.
     pub const RESTART_BUDGET_EXHAUSTED: &str =
         "leaderworkerset.sigs.k8s.io/group-restart-budget-exhausted";
-    /// `true`, set by the user on the leader of an exhausted group to recreate it.
+    /// `true`, set by the user on a leader: recreates a group that was stopped by
+    /// `maxGroupRestarts` or a `FailGroup` rule.
     pub const RECOVER: &str = "leaderworkerset.sigs.k8s.io/recover";
-    /// Time of the decision to recreate a group after its backoff, on the leader.
+    /// On the leader of a failed group that waits for its `restartBackoff`: the time at which lws
+    /// decided to recreate the group.
     pub const GROUP_RECREATE_PENDING: &str = "leaderworkerset.sigs.k8s.io/group-recreate-pending";
     /// Cause and action of a failure under a `failurePolicy`, on the leader. An extension.
     pub const GROUP_FAILURE: &str = "leaderworkerset.sigs.k8s.io/group-failure";
-    /// On a leader: its own UID, once its group has been ready. Written only with a deadline in
-    /// `failurePolicy`, with `avoidNodes` or with a `disruptionPolicy`. An extension.
+    /// On a leader: its own UID, which records that its group has been ready. Written only if the
+    /// set has a deadline in `failurePolicy`, `avoidNodes` or a `disruptionPolicy`. An extension.
     pub const GROUP_WAS_READY: &str = "leaderworkerset.sigs.k8s.io/group-was-ready";
     /// On a leader: since when its group is unready, and whether its recreation is delayed. An
     /// extension.
     pub const GROUP_UNREADY: &str = "leaderworkerset.sigs.k8s.io/group-unready";
-    /// On a leader: the time since which an eviction waits for a replacement of its group. An
-    /// extension.
+    /// On a leader: the time of an eviction request that waits until a replacement for the group is
+    /// ready. An extension.
     pub const EVICTION_REQUESTED: &str = "leaderworkerset.sigs.k8s.io/eviction-requested";
     /// On a pod: the container restarts that matched an `Ignore` rule of the `failurePolicy`. An
     /// extension.
@@ -166,8 +174,8 @@ pub mod annotation {
     pub const COMPUTE_DOMAIN_PREFIX: &str = "leaderworkerset.sigs.k8s.io/compute-domain-prefix";
     /// Name of the group's own ComputeDomain, on its pods and the template of its workers.
     pub const COMPUTE_DOMAIN_NAME: &str = "leaderworkerset.sigs.k8s.io/compute-domain-name";
-    /// On a pod: what its `scheduling.k8s.io` PodGroup covers, with the values of
-    /// [`super::label::SCHEDULING_LEVEL`].
+    /// On a pod: whether its `scheduling.k8s.io` PodGroup covers the whole set, one group or part
+    /// of a group. The values are those of [`super::label::SCHEDULING_LEVEL`].
     pub const WORKLOAD_AWARE_SCHEDULING: &str =
         "leaderworkerset.sigs.k8s.io/workload-aware-scheduling";
     /// Name of the `scheduling.k8s.io` Workload for gang scheduling.
@@ -191,12 +199,13 @@ pub mod annotation {
     pub const CHANGE_CAUSE: &str = "kubernetes.io/change-cause";
     /// The manifest stored by client-side apply. Never copied to child objects.
     pub const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
-    /// Name of the PodGroup template to use from the Workload of an owner of the LeaderWorkerSet.
+    /// On a LeaderWorkerSet whose owner provides the gang scheduling Workload: the name of the
+    /// PodGroup template to use from that Workload.
     pub const GROUP_TEMPLATE_NAME: &str = "scheduling.k8s.io/group-template-name";
     /// Name of the parent CompositePodGroup of the LeaderWorkerSet's PodGroups.
     pub const PARENT_COMPOSITE_POD_GROUP: &str = "scheduling.k8s.io/parent-compositepodgroup";
-    /// Name of the Workload that has the template [`GROUP_TEMPLATE_NAME`]. Only Kubernetes reads
-    /// it.
+    /// Name of the parent Workload, which contains the PodGroup template named by
+    /// [`GROUP_TEMPLATE_NAME`]. Only Kubernetes reads this annotation.
     pub const PARENT_WORKLOAD_NAME: &str = "scheduling.k8s.io/workload-name";
     /// The annotations by which an object delegates its scheduling to a parent Workload.
     pub const DELEGATION: [&str; 3] = [
@@ -247,36 +256,39 @@ pub mod ds_label {
 
 /// Annotations of a DisaggregatedSet and its child LeaderWorkerSets.
 pub mod ds_annotation {
-    /// On a child LeaderWorkerSet: the desired replicas of its role at the last time that its
-    /// revision was the current one.
+    /// On a LeaderWorkerSet of a DisaggregatedSet: the desired replicas of its role before a
+    /// rollout began to replace this LeaderWorkerSet.
     pub const INITIAL_REPLICAS: &str = "disaggregatedset.x-k8s.io/initial-replicas";
-    /// JSON map on a DisaggregatedSet from `role` or `role/subRole` to its last `maxUnavailable`.
+    /// On a DisaggregatedSet: a JSON map from each `role` or `role/subRole` to its last
+    /// `maxUnavailable`. It helps to recognize a role that was renamed.
     pub const MAX_UNAVAILABLE: &str = "disaggregatedset.x-k8s.io/max-unavailable";
     /// `true`, set by the user on a DisaggregatedSet: no further group is replaced. An extension.
     pub const PAUSED: &str = "disaggregatedset.x-k8s.io/paused";
     /// On a child LeaderWorkerSet: the hash of the role templates of its revision.
     pub const CONTENT_HASH: &str = "disaggregatedset.x-k8s.io/content-hash";
-    /// On a child LeaderWorkerSet that a stopped rollout copied from another slice: the creation
-    /// time of the original, which orders the revisions.
+    /// On a LeaderWorkerSet that lws copied from another slice while a rollout was paused or
+    /// stalled: the creation time of the original. Revisions are ordered by this time, so the copy
+    /// does not make an old revision look new.
     pub const ORIGINAL_CREATED: &str = "disaggregatedset.x-k8s.io/original-created";
     /// Version of the algorithm that computes a DisaggregatedSet's revision hashes.
     pub const REVISION_HASH_VERSION: &str = "disaggregatedset.x-k8s.io/revision-hash-version";
-    /// `enabled`, set by the user on a DisaggregatedSet: each slice and revision gets a
-    /// ComputeDomain. `disabled` on a role keeps its pods out of it.
+    /// `enabled`, set by the user on a DisaggregatedSet: each revision of each slice gets a
+    /// ComputeDomain. `disabled` on a role keeps that role's pods out of the domain.
     pub const AUTO_COMPUTE_DOMAIN: &str = "disaggregatedset.x-k8s.io/auto-compute-domain";
-    /// `true` on a DisaggregatedSet once an update has enabled [`AUTO_COMPUTE_DOMAIN`]. An
-    /// extension.
+    /// `true` on a DisaggregatedSet once an update has enabled [`AUTO_COMPUTE_DOMAIN`]. It
+    /// distinguishes that request from an annotation that predates the feature, which must not
+    /// start a rollout. An extension.
     pub const COMPUTE_DOMAIN_REQUESTED: &str = "disaggregatedset.x-k8s.io/compute-domain-requested";
     /// On a child LeaderWorkerSet: the number of groups currently allocated to each sub-role.
     pub const SUBROLE_REPLICAS: &str = "disaggregatedset.x-k8s.io/subrole-replicas";
-    /// On a child LeaderWorkerSet: the desired replicas of each sub-role at the last time that its
-    /// revision was the current one.
+    /// On a LeaderWorkerSet of a DisaggregatedSet: the desired replicas of each sub-role before a
+    /// rollout began to replace this LeaderWorkerSet.
     pub const INITIAL_SUBROLE_REPLICAS: &str = "disaggregatedset.x-k8s.io/initial-subrole-replicas";
     /// On a child LeaderWorkerSet: the target sub-role counts of a scale-down in progress.
     pub const SUBROLE_PLAN: &str = "disaggregatedset.x-k8s.io/subrole-plan";
-    /// On a Hash leader whose pod deletion cost was lowered for a sub-role scale-down: the cost to
-    /// restore. `none` means that the leader had no cost. `gated` means that it had the cost of a
-    /// leader with the [`super::REPLACEMENT_GATE`].
+    /// On a leader with `groupIdentity: Hash`: its pod deletion cost before a sub-role scale-down
+    /// lowered it, so that the cost can be restored. `none` stands for no cost, and `gated` for the
+    /// cost that a leader has while the [`super::REPLACEMENT_GATE`] blocks it.
     pub const ORIGINAL_DELETION_COST: &str = "disaggregatedset.x-k8s.io/original-deletion-cost";
     /// Older key of [`SUBROLE_PLAN`]: read, never written.
     pub const SUBROLE_SCALE_PLAN: &str = "disaggregatedset.x-k8s.io/subrole-scale-plan";

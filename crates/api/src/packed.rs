@@ -47,9 +47,9 @@ impl<T: Serialize + DeserializeOwned + Default> Packed<T> {
 }
 
 impl<T> Packed<T> {
-    /// Decodes only the field at a JSON pointer, such as `/metadata/labels`, or the whole value for
-    /// an empty one. Returns `None` if the field is absent or is not a `V`. A string that needs
-    /// escapes is not a `&str`.
+    /// Decodes only the field at a JSON pointer, such as `/metadata/labels`. An empty pointer
+    /// selects the whole value. Returns `None` if the field is absent or is not a `V`. Use `String`
+    /// as `V` for text that may contain JSON escapes, which a `&str` cannot borrow.
     pub fn get<'a, V: Deserialize<'a>>(&'a self, pointer: &str) -> Option<V> {
         let mut text = &*self.text;
         for name in pointer.split('/').skip(1) {
@@ -116,7 +116,8 @@ impl<T> fmt::Debug for Packed<T> {
 
 impl<T> PartialEq for Packed<T> {
     fn eq(&self, other: &Self) -> bool {
-        // Equal values can differ only in key order, so decode only texts of the same length.
+        // Two different texts can still be equal values, if their keys are in another order. Such
+        // texts have the same length, so decode only those.
         self.text == other.text
             || self.text.len() == other.text.len() && self.get::<Value>("") == other.get("")
     }

@@ -21,14 +21,15 @@ pub struct RolloutProgress {
     /// counts as progress.
     #[serde(skip_serializing_if = "is_zero")]
     pub score: i64,
-    /// Whether the set was scaled since the last progress. Scaling changes the score, so progress
-    /// is then measured by the fields ready and available.
+    /// Whether the set was scaled since the rollout last made progress. Scaling distorts the score
+    /// field, so only an increase of the ready or available field then counts as progress.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub scaled: bool,
-    /// Highest number of updated groups that were ready.
+    /// Highest number of updated groups that have been ready at the same time.
     #[serde(skip_serializing_if = "is_zero")]
     pub ready: i64,
-    /// Number of updated groups that were available, as the baseline for progress after scaling.
+    /// Number of updated groups that were available. After the set is scaled, exceeding this number
+    /// counts as progress.
     #[serde(skip_serializing_if = "is_zero")]
     pub available: i64,
     /// Time of the last progress. Absent once the rollout is complete or has updated every group

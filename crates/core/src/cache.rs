@@ -170,8 +170,8 @@ impl Cache {
     }
 
     /// Returns whether the leaders' StatefulSet or ReplicaSets have fewer pods than their
-    /// `replicas`. This counts the cached pods, because a StatefulSet's status also includes pods
-    /// that are being scaled down.
+    /// `replicas`. This counts the cached pods, because a StatefulSet's `status.replicas` includes
+    /// pods that a scale-down is removing, which could hide a missing leader.
     pub(crate) fn lacks_leaders(&self, lws: &Lws) -> bool {
         let leaders = self.leaders_of(lws.key());
         let (existing, replicas) = match lws.spec.group_identity() {
@@ -277,7 +277,7 @@ impl Cache {
             return true;
         }
         // With Hash identity, exclude an ownerless leader that no ReplicaSet selects. Nothing would
-        // delete it, so it would count toward `replicas` forever.
+        // delete that pod, so it would count toward `replicas` forever.
         self.replica_sets_of(lws.key()).next().is_none()
             || template_key(&pod.meta)
                 .is_some_and(|key| self.replica_sets_by_hash.get(&key).next().is_some())
@@ -377,7 +377,8 @@ impl Cache {
             })
     }
 
-    /// Returns `lws` and, if a DisaggregatedSet controls it, the other children of that set.
+    /// Returns `lws` and, if a DisaggregatedSet controls it, the other LeaderWorkerSets of that
+    /// DisaggregatedSet.
     pub(crate) fn peers_of<'a>(&'a self, lws: &'a Lws) -> impl Iterator<Item = &'a Lws> {
         let others = self
             .siblings_of(lws)
@@ -432,10 +433,10 @@ impl Cache {
 
     /// Returns whether the cache already reflects a write that a reconcile has made.
     ///
-    /// A watch delivers events in resourceVersion order, so it is enough that any object of the
-    /// same kind has a newer version. This also covers an object that was deleted after the write.
-    /// Versions that cannot be compared count as observed, because the wait would otherwise never
-    /// end.
+    /// That is the case once any object of the same kind has reached the write's resourceVersion,
+    /// because a watch delivers events in order. This works even if the written object was deleted
+    /// since. A version that cannot be compared counts as observed, because the next reconcile
+    /// would otherwise wait forever.
     pub fn has_observed(&self, written: &Written) -> bool {
         let cached = self.meta(&written.target);
         match &written.expectation {
@@ -455,11 +456,12 @@ impl Cache {
         }
     }
 
-    /// Returns whether the cache can tell which leader pod a deleted worker belonged to.
+    /// Returns whether the cache knows enough to decide which leader pod a deleted worker belonged
+    /// to.
     ///
-    /// If the worker's StatefulSet is not cached, it was either deleted or its watch is lagging.
-    /// This returns false until that watch has caught up with the pod, so that a failure is not
-    /// missed.
+    /// That depends on the worker's StatefulSet. If it is not cached, its watch may just be
+    /// lagging, so this returns false until that watch has caught up. Deciding earlier could
+    /// dismiss a real failure of the group.
     pub fn can_classify(&self, tombstone: &Tombstone) -> bool {
         let pod = &tombstone.pod.meta;
         if tombstone.sts_owner.is_some() {
@@ -693,9 +695,9 @@ impl Cache {
         self.pods.remove_tombstone(group, uid);
     }
 
-    /// Forgets the deleted pods whose tombstones are older than [`TOMBSTONE_TTL`]. A standby
-    /// replica calls this periodically. The cache has no clock, so a tombstone's age counts from
-    /// the first call that finds it.
+    /// Forgets the pods whose deletion is older than [`TOMBSTONE_TTL`]. A standby manager calls
+    /// this periodically. The cache has no clock, so the age counts from the first call after the
+    /// deletion.
     pub fn expire_tombstones(&mut self, now: Duration) {
         self.pods.expire_tombstones(now);
         self.expire_unstored_failures(now);

@@ -41,7 +41,8 @@ pub use self::verdict::{Capacity, MissingCapacity, UnknownReason};
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Forecast {
-    /// The predicted outcomes, each for the role that is affected most.
+    /// The predicted outcome of each event. With several roles, each outcome is that of the role
+    /// that is affected most.
     #[serde(flatten)]
     pub outcomes: PredictedOutcomes,
     /// The settings that decide whether in-flight requests can finish when a group stops.

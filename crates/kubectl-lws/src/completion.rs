@@ -58,8 +58,9 @@ pub fn lines(command: Command, args: Vec<OsString>) -> Result<String> {
         }
         text.push('\n');
     }
-    // Directive 4 disables the shell's file completion, because files are already listed. Directive
-    // 6 also omits the trailing space, so that the user can continue into a directory.
+    // The last line is a Cobra directive for the shell. `:4` disables the shell's file completion,
+    // because files are already listed. `:6` also omits the trailing space, so that the user can
+    // continue into a directory.
     text.push_str(if text.contains("/\n") { ":6\n" } else { ":4\n" });
     Ok(text)
 }

@@ -113,8 +113,8 @@ fn example(file: &str) -> Vec<Value> {
     first_group(lws)
 }
 
-/// Each case lists, per pod of the first group, substrings of its command line. A rank is the
-/// index of a process in a distributed inference server.
+/// Each case lists, for each pod of the first group, substrings that its command line must contain.
+/// A rank is the index of a process in a distributed inference server.
 #[test]
 fn launch_commands_get_rank_size_and_leader_address() {
     let cases: [(&str, &[&[&str]]); 7] = [
@@ -287,7 +287,8 @@ fn every_copy_of_the_recommended_policies_is_current() {
     for path in paths {
         for text in annotation_values(&read(&path)) {
             let mut copy = parse(&text);
-            // Only a new set can choose its identity, so no recommendation includes it.
+            // Ignore `groupIdentity`. It can be set only on a new set, so the recommended overrides
+            // never include it.
             json_patch::merge(&mut copy, &json!({"groupIdentity": null}));
             let is_current = copy == with_capacity || copy == without_capacity;
             assert!(is_current, "{}:\n{text}", path.display());
@@ -296,7 +297,7 @@ fn every_copy_of_the_recommended_policies_is_current() {
     }
     assert!(copies >= 10, "only {copies} copies were found");
 
-    // These sets have the policies in their spec, beside further settings.
+    // These examples have the recommended policies directly in their spec, among other settings.
     for (file, policies) in [
         ("keep-serving/policies.yaml", &with_capacity),
         ("vllm/expert-parallel.yaml", &without_capacity),

@@ -69,7 +69,8 @@ impl Section {
         Self::in_cluster(connection, cluster, name.kind, &object, true, None).await
     }
 
-    /// Makes the forecast for a manifest without a cluster. `object` is its defaulted form.
+    /// Makes the forecast for a manifest without contacting a cluster. `object` is the manifest
+    /// with defaults applied.
     pub fn offline(
         kind: Kind,
         object: &Value,
@@ -90,8 +91,9 @@ impl Section {
         })
     }
 
-    /// Makes the forecast for a stored `object`, or for one that a dry run has returned. See
-    /// [`Subject`] for `is_applied` and `rolls_from`.
+    /// Makes the forecast for `object`. `is_applied` is true if it is a stored set, and false if it
+    /// is the result of a dry run. `rolls_from` is the stored set that `object` would replace, if
+    /// that starts a rollout.
     pub async fn in_cluster(
         connection: &Connection,
         cluster: &Cluster,

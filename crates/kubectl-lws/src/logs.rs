@@ -205,7 +205,8 @@ impl Logs<'_> {
         let params = arguments.log_params(&source.container, is_initial);
         let pods: Api<Pod> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
         let mut log = pin!(pods.log_stream(&source.pod, &params).await?);
-        // Color the prefix, so that the wrapped part of a long line cannot be mistaken for one.
+        // Color the `[pod/container]` prefix, so that a container cannot imitate it with a long
+        // line that wraps.
         let prefix = self.colors.paint(Style::Success, &format!("[{source}]"));
         let mut line = Vec::new();
         while log.read_until(b'\n', &mut line).await? > 0 {

@@ -13,7 +13,8 @@ use textwrap::WordSplitter;
 
 /// Length to which revision hashes and group keys (the hashes that identify groups) are shortened.
 pub const SHORT_KEY_LEN: usize = 8;
-/// The widest padded column, so that one huge cell does not inflate every other row.
+/// The maximum width to which a column is padded, so that one huge cell does not widen every other
+/// row.
 const MAX_COLUMN_WIDTH: usize = 256;
 /// The spaces between two columns, as in kubectl.
 const COLUMN_GAP: usize = 3;

@@ -48,7 +48,8 @@ fn parse_role(text: &str) -> Result<String, String> {
     }
 }
 
-/// Requests the recovery of the named group, or of all exhausted groups.
+/// Asks the controller to recreate the named group, or all groups that exhausted their restart
+/// limit.
 pub async fn run(connection: &Connection, arguments: &Arguments) -> Result<ExitCode> {
     let Arguments {
         name,
@@ -83,11 +84,12 @@ pub async fn run(connection: &Connection, arguments: &Arguments) -> Result<ExitC
     Ok(ExitCode::SUCCESS)
 }
 
-/// Selects the leader pods to annotate.
+/// Selects the leader pods of the groups that exhausted their restart limit, or only that of
+/// `group`.
 ///
 /// # Errors
-/// Fails unless `group` matches exactly one exhausted group. In a DisaggregatedSet, every role,
-/// slice and revision has its own group 0.
+/// Fails unless `group` matches exactly one such group. An index can match several in a
+/// DisaggregatedSet, where every role, slice and revision has its own group 0.
 pub fn select_leaders<'a>(leaders: &'a [Pod], group: Option<&str>) -> Result<Vec<&'a Pod>, String> {
     let is_exhausted = |leader: &&Pod| state::is_exhausted(&Meta::filtered(&leader.metadata));
     let Some(group) = group else {

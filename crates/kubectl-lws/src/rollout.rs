@@ -36,11 +36,12 @@ use crate::output::{self, Colors};
 use crate::update::{DryRun, Update, UpdateOptions, update};
 use crate::{duration, objects, watch};
 
-/// How long the status may report more ready groups than the pods show before it counts as stale.
+/// How long `rollout status` tolerates a status that reports more ready groups than the pods show.
+/// After that, the command fails because the status is stale.
 const STALE_AFTER: Duration = Duration::from_secs(5);
 
-/// The reasons of the `Available` condition for which its message is shown as the cause of a slow
-/// rollout. [`PODS_FAILING`] does not cover these causes.
+/// If the `Available` condition has one of these reasons, its message is shown as the cause of a
+/// slow rollout. The [`PODS_FAILING`] condition does not report these causes.
 const BLOCKED_STATES: [&str; 3] = ["NodeLost", "PodsStuck", "Unschedulable"];
 
 /// Commands of `kubectl lws rollout`.
@@ -172,8 +173,9 @@ pub enum Progress {
     Stalled(String),
 }
 
-/// Returns the rollout state if the status reports a failure, waits for a surge eviction, or is
-/// older than the spec. Returns `None` if the group counts decide the state.
+/// Returns the rollout state if the status reports a failure, is older than the spec, or says that
+/// the rollout waits for an eviction to finish. Otherwise returns `None`, and the caller derives
+/// the state from the group counts.
 fn failed_or_stale(
     object: &impl ResourceExt,
     conditions: &[Condition],
@@ -242,8 +244,8 @@ fn count_groups(object: &LeaderWorkerSet, status: &LeaderWorkerSetStatus) -> Pro
     let desired = object.spec.replicas();
     let partition = effective_partition(&object.spec);
     let to_update = desired.saturating_sub(partition).max(0);
-    // Subtract the surge groups from `updatedReplicas`, because they replace no old group. Surge
-    // groups are removed only once the partition is 0.
+    // Groups above the desired number (`maxSurge`) count in `updatedReplicas` but replace no old
+    // group, so subtract them. They are removed only once the partition is 0.
     let surge = status.replicas.saturating_sub(desired).max(0);
     let updated = status.updated_replicas.saturating_sub(surge).max(0);
     // A surge or scale-down can leave more groups ready than are desired.
@@ -356,8 +358,9 @@ pub fn restart(object: &LeaderWorkerSet, now: Timestamp) -> Value {
     json!({"spec": {"leaderWorkerTemplate": group}})
 }
 
-/// Builds a merge patch that sets the restart annotation on the pod templates of every role. It
-/// replaces the whole list, so it includes the resourceVersion to detect concurrent changes.
+/// Builds a merge patch that sets the restart annotation on the pod templates of every role. The
+/// patch replaces all of `spec.roles`, so it includes the `resourceVersion` to detect concurrent
+/// changes.
 pub fn restart_roles(mut object: Value, now: Timestamp) -> Value {
     let roles = object
         .pointer_mut("/spec/roles")
@@ -498,8 +501,8 @@ async fn follow_and_verify(
 #[derive(PartialEq, Eq)]
 struct Observation {
     progress: Progress,
-    /// The text with the command that raises `maxUnavailable`. Empty unless the status advises
-    /// that.
+    /// The suggested command that raises `maxUnavailable`, or empty if the status does not advise
+    /// raising it.
     command: String,
 }
 
@@ -513,9 +516,9 @@ impl Observation {
     }
 
     fn of_ds(set: &DisaggregatedSet, target: &str) -> Self {
-        // Omit the command if the set is rolling out normally. The status advises raising
-        // `maxUnavailable` even while new groups are only loading, when that would cause a needless
-        // outage.
+        // Suggest no command to raise `maxUnavailable` if the set is rolling out normally. The
+        // status gives that advice even while new groups are merely loading, and following it then
+        // would cause a needless outage.
         let is_healthy = set
             .status
             .as_ref()

@@ -81,7 +81,8 @@ fn apply_defaults(schema: &Value, value: &mut Value) {
     let Value::Object(fields) = value else {
         return;
     };
-    // A null counts as absent and gets the default. An unknown field is kept, to be reported.
+    // Remove a known field that is null, so that it gets its default. Keep an unknown field, so
+    // that validation reports it.
     fields.retain(|name, field| !field.is_null() || field_schema(schema, name).is_none());
     for (name, property) in non_null_fields(&schema["properties"]) {
         if let Some(default) = property.get("default") {
@@ -103,7 +104,8 @@ fn apply_defaults(schema: &Value, value: &mut Value) {
 pub fn pruned(kind: Kind, object: &Value) -> Result<Value> {
     let mut pruned = object.clone();
     prune(schema_of(kind)?, &mut pruned);
-    // The CRD does not describe `metadata`, which is decoded as in any other kind.
+    // The CRD has no schema for `metadata`, so drop its unknown fields by decoding it as
+    // `ObjectMeta`.
     if let (Some(sent), Value::Object(fields)) = (object.get("metadata"), &mut pruned) {
         let metadata = match ObjectMeta::deserialize(sent) {
             Ok(decoded) => json!(decoded),
@@ -133,7 +135,7 @@ fn prune(schema: &Value, value: &mut Value) {
     }
 }
 
-/// Formats the violations. As in the API server, unknown fields fail decoding and hide the rest.
+/// Formats the violations. If there are unknown fields, reports only those, as the API server does.
 fn message(violations: Violations) -> Option<String> {
     let unknown: Vec<String> = violations
         .unknown

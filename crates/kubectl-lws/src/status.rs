@@ -1,8 +1,8 @@
 //! `kubectl lws status`: shows a tree of groups and pods, and why they are not ready.
 //!
-//! [`fetch`] reads a [`snapshot`], [`report`] and [`roles`] build the tree, [`reasons`] explains
-//! what is not ready, and [`render`] formats the result, with each of its [`causes`] once. An
-//! available set also gets a [forecast](crate::forecast).
+//! [`fetch`] reads a [`snapshot`], [`report`] and [`roles`] build the tree, and [`reasons`]
+//! explains what is not ready. [`render`] formats the result, and uses [`causes`] to print a shared
+//! cause only once. An available set also gets a [forecast](crate::forecast).
 
 mod causes;
 mod fetch;

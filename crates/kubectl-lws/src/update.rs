@@ -100,7 +100,8 @@ pub async fn update(
     let store = options.write.patch_params();
     let check = store.clone().dry_run();
     if dry_run == DryRun::None {
-        // Dry-run all updates but the first. If the first is denied, nothing has been changed yet.
+        // Dry-run the updates first, so that a denial leaves all objects unchanged. The first
+        // update needs no dry run, because nothing is written before it.
         for (update, name) in updates.iter().skip(1) {
             apply(cluster, name, update.clone(), &check, &plan)
                 .await
@@ -128,7 +129,8 @@ pub async fn update(
 /// Fails if another controller, such as KServe, owns the set, because it may undo the change.
 async fn ensure_no_controller(cluster: &Cluster, name: &ObjectName) -> Result<()> {
     let set = cluster.dynamic_api(name.kind).get(&name.name).await?.object;
-    // Let a child of a DisaggregatedSet pass. Planning rejects it later, even with `--force`.
+    // Do not suggest `--force` for a LeaderWorkerSet that a DisaggregatedSet owns. A later check
+    // rejects that update even with `--force`.
     if name.kind == Kind::LeaderWorkerSet && names::parent(&set).is_some() {
         return Ok(());
     }

@@ -21,7 +21,8 @@ use crate::output;
 
 /// Minimum time between two reads.
 const MIN_INTERVAL: Duration = Duration::from_millis(500);
-/// Maximum time between two reads, because a read may depend on objects that are not watched.
+/// The command reads the cluster again after this long even without a watch event, because its
+/// output may depend on objects that are not watched.
 const RESYNC_INTERVAL: Duration = Duration::from_secs(30);
 
 /// A stream with one item per watch event. It contains only errors that a retry cannot fix.

@@ -23,8 +23,9 @@ impl SetView<'_> {
         let active = self.leaders.iter().filter(is_active).count();
         let active = i64::try_from(active).unwrap_or(i64::MAX);
         self.leaders.iter().filter(move |leader| {
-            // Compare with the lower of the set's and the workload's `replicas`. The workload may
-            // still be scaling down after the set was scaled up again.
+            // A scale-down may delete the leaders beyond `replicas`. Use the lower `replicas` of
+            // the set and of the leader's StatefulSet or ReplicaSet, which may still be scaling
+            // down after the set was scaled up again.
             let is_surplus = if leader.is_hash() {
                 let owner = self.replica_set_of(leader);
                 owner.is_none_or(|owner| active > replicas.min(owner.replicas.into()))

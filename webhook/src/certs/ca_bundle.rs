@@ -53,7 +53,7 @@ pub(super) fn desired_bundle(
     bundle
 }
 
-/// Returns when older CAs are removed from the bundle after `ca` has replaced them.
+/// Returns the time at which the CAs that `ca` replaced are removed from `caBundle`.
 pub(super) fn overlap_end(ca: &[u8], lifetimes: &Lifetimes) -> Option<Timestamp> {
     let issued_at = not_before(ca)? + SignedDuration::try_from(lifetimes.backdated).ok()?;
     Some(issued_at + SignedDuration::try_from(lifetimes.overlap).ok()?)

@@ -39,8 +39,8 @@ pub(super) fn other_server(configuration: &DynamicObject, server: &str) -> Optio
         .find(|name| name != server)
 }
 
-/// Maps the `caBundle` of each webhook through `bundle`, except for webhooks that call another
-/// Service. Returns `None` if nothing changes.
+/// Returns a copy of `configuration` in which the function `bundle` has rewritten each `caBundle`.
+/// Skips webhooks that call a Service other than `server`. Returns `None` if nothing changes.
 pub(super) fn with_bundle(
     configuration: &DynamicObject,
     server: &str,

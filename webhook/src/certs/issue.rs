@@ -108,7 +108,7 @@ fn serial() -> Result<SerialNumber, IssueError> {
     let mut bytes = [0; 8];
     let random = crate::crypto_provider().secure_random;
     random.fill(&mut bytes).map_err(|_| IssueError::Random)?;
-    // Clearing the top bit and setting the next one fixes the length of the DER encoding.
+    // Clear the top bit and set the next one, so that the DER encoding always has 8 bytes.
     let number = u64::from_be_bytes(bytes) & (u64::MAX >> 1) | (1 << 62);
     Ok(SerialNumber::from_slice(&number.to_be_bytes()))
 }

@@ -9,15 +9,15 @@ use super::{CertBundle, Lifetimes};
 /// The certificates to reissue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum RotationNeeded {
-    /// Both certificates are valid.
+    /// Nothing is reissued, because the CA and the server certificate are both valid.
     Nothing,
-    /// The server certificate, signed by the existing CA.
+    /// Only the server certificate is reissued, and the existing CA signs it.
     Server,
-    /// The CA and the server certificate.
+    /// Both the CA and the server certificate are reissued.
     Both,
 }
 
-/// Checks the certificates of a server with the DNS name `name`.
+/// Returns which of `certs` must be reissued for a server with the DNS name `name`.
 pub(super) fn rotation_needed(
     certs: &CertBundle,
     name: &str,

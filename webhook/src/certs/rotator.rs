@@ -70,10 +70,11 @@ pub(super) struct CertRotator<'a> {
     store: Arc<CertStore>,
     observer: &'a dyn CertObserver,
     served: Option<CertBundle>,
-    /// The CA that all configurations trust, and when that was first observed.
+    /// The CA that both webhook configurations trust, and the time at which this was first seen.
     injected: Option<(Vec<u8>, Instant)>,
     is_injected: bool,
-    /// The Service of another installation that was last logged.
+    /// The Service of another lws installation that the webhooks point to. It is stored so that it
+    /// is logged only once.
     other_installation: Option<String>,
     failures: u32,
 }
@@ -108,7 +109,7 @@ impl<K> Watched<K> {
     }
 }
 
-/// An event from one of the three watches.
+/// An event from the watch of the Secret or of one of the two webhook configurations.
 enum WatchEvent {
     Secret(watcher::Result<Event<Secret>>),
     Configuration(usize, watcher::Result<Event<DynamicObject>>),
@@ -175,7 +176,8 @@ impl<'a> CertRotator<'a> {
             if self.secret.is_synced && self.configurations().all(|watched| watched.is_synced) {
                 requeue_at = self.reconcile().await?;
             }
-            // The deadline applies only until the first injection.
+            // The startup deadline ends once the CA has been injected into the webhook
+            // configurations.
             if self.injected.is_some() {
                 is_starting = false;
             }
@@ -240,17 +242,19 @@ impl<'a> CertRotator<'a> {
         Ok(self.next_reconcile(&certs, now))
     }
 
-    /// Returns the time of the next periodic check, or of an earlier step of a CA rotation.
+    /// Returns the time of the next reconcile: the next periodic check, or the next step of a CA
+    /// rotation if that is sooner.
     fn next_reconcile(&self, certs: &CertBundle, now: Timestamp) -> Instant {
         let lifetimes = &self.config.lifetimes;
         let mut next = Instant::now() + lifetimes.check_interval;
-        // The new certificate can be served once its CA has reached the API servers.
+        // Reconcile again once the new CA has reached the API servers, to start serving the new
+        // certificate.
         if let Some(propagated_at) = self.propagated_at()
             && propagated_at > Instant::now()
         {
             next = next.min(propagated_at);
         }
-        // The old CA is removed from the bundle when the overlap has ended.
+        // Reconcile again when it is time to remove the old CA from `caBundle`.
         if let Some(end) = overlap_end(&certs.ca, lifetimes)
             && end > now
             && let Ok(remaining) = Duration::try_from(end.duration_since(now))
@@ -292,8 +296,8 @@ impl<'a> CertRotator<'a> {
         }
     }
 
-    /// Serves the certificate. If it has a new CA, the current certificate stays in use until it
-    /// expires or the new CA has propagated to the API servers.
+    /// Starts serving the certificate in `certs`. If a new CA signed it, the previous certificate
+    /// stays in use until it expires or the API servers trust the new CA.
     fn serve(&mut self, certs: &CertBundle, now: Timestamp) -> Result<(), ReconcileError> {
         if let Some(served) = &self.served {
             if served == certs {
@@ -328,7 +332,8 @@ impl<'a> CertRotator<'a> {
         is_current && self.propagated_at().is_some_and(|at| at <= Instant::now())
     }
 
-    /// Updates both configurations, even if one update fails.
+    /// Writes the CA bundle to the mutating and the validating webhook configuration. Tries both,
+    /// even if one update fails.
     async fn inject_ca_bundle(
         &mut self,
         certs: &CertBundle,

@@ -24,23 +24,23 @@ pub(super) fn certificate<'a>(der: &'a CertificateDer<'_>) -> Option<X509Certifi
     Some(certificate)
 }
 
-/// Returns when the first certificate in `pem` expires.
+/// Returns the expiry time of the first certificate in `pem`.
 pub(super) fn expiry(pem: &[u8]) -> Option<Timestamp> {
     not_after(&der(pem)?)
 }
 
-/// Returns when a certificate expires.
+/// Returns the expiry time of a certificate.
 pub(super) fn not_after(der: &CertificateDer<'_>) -> Option<Timestamp> {
     Timestamp::from_second(certificate(der)?.validity().not_after.timestamp()).ok()
 }
 
-/// Returns when the first certificate in `pem` becomes valid.
+/// Returns the time at which the first certificate in `pem` becomes valid.
 pub(super) fn not_before(pem: &[u8]) -> Option<Timestamp> {
     let der = der(pem)?;
     Timestamp::from_second(certificate(&der)?.validity().not_before.timestamp()).ok()
 }
 
-/// Returns whether a certificate is valid from `now` for more than `remaining`.
+/// Returns whether a certificate is valid at `now`, and stays valid for longer than `remaining`.
 pub(super) fn is_valid_for(
     certificate: &X509Certificate<'_>,
     now: Timestamp,

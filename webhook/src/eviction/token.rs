@@ -1,8 +1,8 @@
-//! Authenticates the API server by a random token in the path of the eviction webhook.
+//! Authenticates the API server by a random token in the URL path of the eviction webhook.
 //!
-//! The API server presents no credentials to webhooks by default, and this one evicts pods with the
-//! manager's permissions. The manifests omit the path and the manager fills it in, like `caBundle`,
-//! so tools such as Argo CD see no drift. All replicas read the token from the webhook
+//! This webhook evicts pods with the manager's permissions, but by default the API server presents
+//! no credentials to webhooks. The manifests omit the path and the manager fills it in, like
+//! `caBundle`, so tools such as Argo CD see no drift. All replicas read the token from the webhook
 //! configuration.
 
 use std::pin::pin;
@@ -57,7 +57,8 @@ impl Token {
                 };
                 match api.replace(name, &PostParams::default(), &update).await {
                     Ok(_) => {}
-                    // Another client updated it first, and the watch will deliver that version.
+                    // Another client updated the webhook configuration first. The watch will
+                    // deliver the new version.
                     Err(kube::Error::Api(status)) if status.code == 409 => {}
                     Err(error) => {
                         let error = error_chain(&error);

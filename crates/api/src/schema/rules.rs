@@ -48,7 +48,8 @@ pub(crate) fn leader_worker_set() -> Vec<Rule> {
     .concat()
 }
 
-/// Returns the rules for `subGroupSize`. A missing value violates only the rule that requires it.
+/// Returns the rules for `subGroupSize`. If the field is missing, only the rule that requires it
+/// fails, so that the user gets a single error.
 fn subgroup_rules() -> Vec<Rule> {
     let required = ratcheting(
         messages::SUBGROUP_SIZE_REQUIRED,
@@ -110,8 +111,8 @@ fn restart_rules() -> Vec<Rule> {
             format!("self.{BASE} <= self.{CAP} || self.{BASE} == 10"),
             format!("oldSelf.{BASE} == self.{BASE} && oldSelf.{CAP} == self.{CAP}"),
         ),
-        // If `baseSeconds` has its default value, report the error at `capSeconds`, which the user
-        // set.
+        // This rule reports the error at `capSeconds`. It fails only if `baseSeconds` has its
+        // default of 10, because `capSeconds` is then the field that the user set.
         ratcheting(
             messages::RESTART_BACKOFF_ORDER,
             CAP_FIELD,

@@ -40,9 +40,9 @@ pub struct PodRequest<'a> {
     pub namespace: &'a str,
     /// A random number, for Hash group keys and the names of PodGroups and ComputeDomains.
     pub random: u128,
-    /// Whether the pod is the leader of a LeaderWorkerSet with a `disruptionPolicy`. False if the
-    /// cache lacks that policy yet. The PodDisruptionBudget compensates for leaders that were
-    /// admitted then.
+    /// Whether the pod is the leader of a LeaderWorkerSet with a `disruptionPolicy`, and so needs
+    /// the `group-ready` readiness gate. False if the cache does not have the policy yet. The
+    /// PodDisruptionBudget also handles leaders without that gate.
     pub has_disruption_policy: bool,
     /// The nodes that the pod should avoid, because groups of its LeaderWorkerSet kept failing
     /// there.
@@ -60,7 +60,7 @@ pub enum Denial {
     Missing {
         /// `label` or `annotation`.
         kind: &'static str,
-        /// The key of that label or annotation.
+        /// The key of the missing label or annotation.
         key: &'static str,
         /// The pod's name, which is empty if the API server has yet to generate it.
         pod: String,
@@ -70,11 +70,11 @@ pub enum Denial {
     NotANumber {
         /// `label` or `annotation`.
         kind: &'static str,
-        /// The key of that label or annotation.
+        /// The key of the invalid label or annotation.
         key: &'static str,
         /// The pod's name, which is empty if the API server has yet to generate it.
         pod: String,
-        /// The text that is stored under the key.
+        /// The invalid value.
         value: String,
     },
     /// The pod's name has no ordinal suffix.
@@ -90,7 +90,7 @@ pub enum Denial {
     TooLarge {
         /// The pod's name, which is empty if the API server has yet to generate it.
         pod: String,
-        /// The additions that exceed the limit.
+        /// What would be added to the pod, for the error message.
         content: &'static str,
     },
     /// The workload-aware scheduling annotation has an unknown value.
@@ -199,7 +199,8 @@ fn identify_leader(pod: &mut SubmittedPod<'_>, random: u128) -> Result<(), Denia
     Ok(())
 }
 
-/// Derives the index and key of an Ordinal group from the leader's name. Returns the key.
+/// Derives the group index and the group key from the leader's name, for `groupIdentity: Ordinal`.
+/// Returns the key.
 fn name_ordinal_leader(pod: &mut SubmittedPod<'_>) -> Result<String, Denial> {
     let (_, ordinal) = pod.parent_and_ordinal()?;
     let key = restored_key(pod).unwrap_or_else(|| group_key(pod.namespace, pod.name));
@@ -208,7 +209,8 @@ fn name_ordinal_leader(pod: &mut SubmittedPod<'_>) -> Result<String, Denial> {
     Ok(key)
 }
 
-/// Generates the key of a Hash group and derives the leader's hostname from it. Returns the key.
+/// Generates a random group key and derives the leader's hostname from it, for
+/// `groupIdentity: Hash`. Returns the key.
 fn name_hash_leader(pod: &mut SubmittedPod<'_>, random: u128) -> String {
     let key = restored_key(pod).unwrap_or_else(|| hash_group_key(pod.namespace, random));
     pod.set_label(label::GROUP_INDEX, key.clone());
@@ -220,8 +222,8 @@ fn name_hash_leader(pod: &mut SubmittedPod<'_>, random: u128) -> String {
             format!("{lws_name}-{}", short_key(&key)).into(),
         );
     }
-    // Lower the deletion cost, so that a scale-down of the ReplicaSet deletes gated leaders before
-    // running ones.
+    // Lower the deletion cost, so that a scale-down of the ReplicaSet deletes leaders that still
+    // have a scheduling gate before running leaders.
     if can_be_gated(pod) && pod.get_annotation(annotation::POD_DELETION_COST).is_none() {
         pod.set_annotation(annotation::POD_DELETION_COST, COST_WHILE_GATED.to_owned());
     }
@@ -294,9 +296,9 @@ fn needs_subgroup(pod: &SubmittedPod<'_>) -> bool {
     state::has_subgroups(pod) && pod.label(label::SUBGROUP_INDEX).is_none_or(str::is_empty)
 }
 
-/// Returns the existing group key if the leader is being restored from a backup. The key must be
-/// kept, because the leader's affinity and its workers refer to it. A restored leader has no owner,
-/// and a hostname that matches its group index.
+/// Returns the existing `group-key` label if the leader is being restored from a backup. The leader
+/// must keep that key, because its affinity terms and its workers refer to it. A restored leader is
+/// recognized by having no owner, and a hostname derived from its group index.
 fn restored_key(pod: &SubmittedPod<'_>) -> Option<String> {
     let (lws, index) = (pod.label(label::NAME)?, pod.label(label::GROUP_INDEX)?);
     let is_restored = list_at(&pod.json, "/metadata/ownerReferences").is_empty()

@@ -6,11 +6,11 @@ use lws_api::names::{FIELD_MANAGER, PATCH_FIELD_MANAGER};
 /// controller.
 const OTHER_CLIENT: &str = "other-client";
 
-/// Returns the verified field manager of a request: `named`, or `other-client` if a `user` other
-/// than the lws manager poses as an lws controller.
+/// Returns the field manager `named` in a request, or `other-client` if a `user` other than the lws
+/// manager poses as an lws controller.
 ///
-/// The user alone does not identify a controller, because a manager outside the cluster can share
-/// its credentials with kubectl.
+/// Checking only the user would not identify a controller, because a manager outside the cluster
+/// can share its credentials with kubectl.
 pub fn field_manager<'a>(named: &'a str, user: &str, manager_user: &str) -> &'a str {
     if is_controller(named) && !is_manager(user, manager_user) {
         return OTHER_CLIENT;

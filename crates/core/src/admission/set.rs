@@ -71,9 +71,9 @@ pub fn mutate(
     // Leave the spec of a terminating set alone. The schema could reject a changed spec, which
     // would block the removal of finalizers.
     if !is_terminating(new) {
-        // Skip these steps for lws's own controllers, which only store their state or write a
-        // child. They must not be denied for an annotation that upstream stored or that a policy
-        // engine adds.
+        // Skip these mutations for requests of the lws controllers, which only store their state or
+        // write a child LeaderWorkerSet. An invalid annotation, stored by upstream or added by a
+        // policy engine, must not block those requests.
         if !requester::is_controller(field_manager) {
             warnings.extend(copied_annotations::remove(&mut set, old));
             if let Some(old) = old {

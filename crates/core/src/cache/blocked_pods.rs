@@ -11,8 +11,8 @@ use crate::model::{Cause, Lws, Pod};
 impl Cache {
     /// Returns the pods of `lws` that cannot start or become ready, ordered by name.
     pub(crate) fn blocked_pods(&self, lws: &Lws) -> Vec<Arc<Pod>> {
-        // Skip a leader whose whole group has ready containers. It only waits for the manager to
-        // set its readiness gate.
+        // Do not report a leader as blocked if the containers of its whole group are ready. It only
+        // waits for lws to set the condition of its readiness gate.
         let is_about_to_be_ready = |pod: &Arc<Pod>| {
             pod.awaits_workers()
                 && Some(count(

@@ -43,8 +43,8 @@ pub trait Object: PartialEq + Sized {
     /// Returns the metadata, whose key and UID identify the object in the cache.
     fn meta(&self) -> &Meta;
 
-    /// Returns the cached version of this object. Only the kinds that use the most memory implement
-    /// this, and the others return `None`.
+    /// Returns the cached version of this object, so that a relist can reuse it. The default
+    /// returns `None`, and only the kinds that use the most memory override it.
     fn cached<'a>(&self, _cache: &'a Cache) -> Option<&'a Arc<Self>> {
         None
     }
@@ -59,8 +59,8 @@ pub trait Object: PartialEq + Sized {
     }
 }
 
-/// Implements [`Object`] for a kind. `in` names the field of the cache whose objects a relist
-/// reuses.
+/// Implements [`Object`] for a kind. The optional `in field` names the map of the cache that
+/// [`Object::cached`] looks in.
 macro_rules! impl_object {
     ($kind:ident $(in $($field:ident).+)?) => {
         impl Object for $kind {
@@ -176,9 +176,11 @@ fn applied<T: Object>(cached: &Objects<T>, object: Arc<T>) -> Vec<Delta<T>> {
     }
 }
 
-/// Returns the deltas for a deleted object: an update to its final state, and then the deletion.
-/// Only the final state may show why a pod failed. If the object has lost its LeaderWorkerSet
-/// label, the cached state is used instead, because it still identifies the group.
+/// Returns the deltas for a deleted object: an update to its final state, which may show why a pod
+/// failed, and then the deletion.
+///
+/// If the object left the watch because it lost its LeaderWorkerSet label, its cached state is used
+/// instead, because only that still identifies its group.
 fn deleted<T: Object>(cached: &Objects<T>, object: T) -> Vec<Delta<T>> {
     let old = cached.get(&object.meta().key);
     if let Some(old) = old
@@ -205,7 +207,8 @@ fn relisted<T: Object>(cached: &Objects<T>, objects: Vec<Arc<T>>) -> Vec<Delta<T
             .into_iter()
             .flat_map(|object| applied(cached, object)),
     );
-    // Deletions come first, so that an old worker is not recorded as a failure of a new leader.
+    // Put deletions first. Otherwise the deletion of an old worker could count as a failure of a
+    // new leader with the same name, and recreate its healthy group.
     deltas.sort_by_key(|delta| delta.new.is_some());
     deltas
 }

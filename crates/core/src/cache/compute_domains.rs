@@ -80,7 +80,8 @@ impl Cache {
             .chain(self.domains.children.values())
     }
 
-    /// Enqueues a ComputeDomain, and the LeaderWorkerSets whose gated leaders wait for it.
+    /// Enqueues a ComputeDomain, and the LeaderWorkerSets whose leaders wait for it behind a
+    /// scheduling gate.
     fn trigger_for_domain(&self, key: &ObjectKey, triggers: &mut Triggers) {
         triggers.domains.insert(key.clone());
         for pod in self.pods_in_domain(key) {
@@ -88,8 +89,9 @@ impl Cache {
                 triggers.lws.extend(pod.meta.lws_key());
             }
         }
-        // Also enqueue the sets whose templates use the domain. A leader without GPUs does not
-        // refer to the domain itself, but still waits for it on behalf of its workers.
+        // Also enqueue the sets whose pod templates use the domain. A leader without GPUs does not
+        // refer to the domain, but keeps its scheduling gate until the domain exists for its
+        // workers.
         for child in self.domains.children.get(key) {
             if self.pods.gated.get(child).next().is_some() {
                 triggers.lws.insert(child.clone());

@@ -13,8 +13,9 @@ use crate::model::{EVICTED, Kind, Lws, Node, ObjectKey, Pdb, Pod, Uid};
 pub(super) struct Disruptions {
     pub pdbs: Objects<Pdb>,
     by_controller: Index<Uid>,
-    /// By LeaderWorkerSet, the names of deleted pods that a drain may still try to evict: evicted
-    /// leaders, and pods of cordoned nodes. Only `groupIdentity: Ordinal` reuses these names.
+    /// The names of deleted pods that a drain may still try to evict, by LeaderWorkerSet. With
+    /// `groupIdentity: Ordinal`, such a retry would hit the replacement pod, which has the same
+    /// name.
     evicted: BTreeMap<ObjectKey, BTreeSet<Arc<str>>>,
 }
 
@@ -109,8 +110,8 @@ impl Cache {
         for node in delta.versions().take(1) {
             for pod in self.pods_on(&node.meta.key.name) {
                 // Enqueue the DisaggregatedSet even if this pod's role has no `disruptionPolicy`.
-                // The pod can still tie its slice to a topology domain, which affects the other
-                // roles' budgets.
+                // Through pod affinity, the pod can keep the other roles of its slice in one
+                // topology domain, which affects their PodDisruptionBudgets.
                 triggers.ds.extend(pod.meta.ds_key());
                 self.trigger_budget_owner(pod, triggers);
             }
@@ -127,9 +128,9 @@ impl Cache {
         }
     }
 
-    /// Remembers the name of a deleted Ordinal pod if a drain may still be trying to evict it. This
-    /// includes any pod on a cordoned node, because its group can be recreated while the drain
-    /// waits.
+    /// Remembers the name of a deleted Ordinal pod if a drain may still be trying to evict it, so
+    /// that a retry does not evict the replacement of the same name. That covers evicted leaders
+    /// and any pod on a cordoned node.
     pub(super) fn record_eviction(&mut self, delta: &Delta<Pod>) {
         if let Some(pod) = delta.deletion()
             && !pod.is_hash()

@@ -25,9 +25,9 @@ pub(super) struct UnstoredFailures {
 }
 
 impl Cache {
-    /// Returns the log of node failures for the pods of `lws`. If a DisaggregatedSet controls
-    /// `lws`, that set keeps the log. Returns `None` if the set has no `avoidNodes` or is not
-    /// cached.
+    /// Returns the node failures (`status.nodeFailures`) that apply to the pods of `lws`. If a
+    /// DisaggregatedSet controls `lws`, they come from that DisaggregatedSet. Returns `None` if the
+    /// set has no `avoidNodes` or is not cached.
     pub fn failure_log_for(&self, lws: &Lws) -> Option<FailureLog> {
         let log = match lws.meta.controller_of_kind(Kind::DisaggregatedSet) {
             Some(_) => FailureLog::of_ds(self.controlling_ds(lws)?),
@@ -41,8 +41,8 @@ impl Cache {
 
     /// Returns the non-empty logs of node failures of all sets in a namespace.
     pub(crate) fn failure_logs_in(&self, namespace: &str) -> Vec<FailureLog> {
-        // Skip a set whose spec cannot be decoded. Its `avoidNodes` policy is unknown, so its log
-        // must not be changed.
+        // Skip a set whose spec cannot be decoded. Its `avoidNodes` policy is unknown, so its
+        // `status.nodeFailures` must be left alone.
         let of_lws = self
             .leader_worker_sets_in(namespace)
             .filter(|lws| !lws.unsupported.is_undecodable())
@@ -78,9 +78,10 @@ impl Cache {
         }
     }
 
-    /// Enqueues the capacity controller when a pod becomes ready and its set has node failures,
-    /// because a successful start can clear them. The set's status is not a sufficient trigger:
-    /// with Hash identity, it can change before the cached pods do.
+    /// Enqueues the capacity controller when a pod becomes ready and its set has
+    /// `status.nodeFailures`, because a successful start can clear them. Relying on the set's
+    /// status update would not do: with Hash identity, it can arrive before the cache shows the pod
+    /// as ready.
     // Test: `pod_that_becomes_ready_enqueues_a_log_with_failures`.
     pub(super) fn trigger_for_good_start(&self, delta: &Delta<Pod>, triggers: &mut Triggers) {
         if let Some(pod) = &delta.new
@@ -93,11 +94,12 @@ impl Cache {
         }
     }
 
-    /// Updates the node failures that are not yet stored after a LeaderWorkerSet changed. Enqueues
-    /// the capacity controller if the set has node failures.
+    /// Handles a change of a LeaderWorkerSet: updates the node failures that the cache holds until
+    /// the set's status stores them. Enqueues the capacity controller if the set has node failures.
     pub(super) fn track_lws_failures(&mut self, delta: &Delta<Lws>, triggers: &mut Triggers) {
-        // Also enqueue if the parent DisaggregatedSet keeps the log. This status tells which of the
-        // revisions in that log have been available.
+        // Also enqueue if the failures are in the status of the parent DisaggregatedSet. How they
+        // count depends on whether their revision has been available, which this LeaderWorkerSet's
+        // status reports.
         if let Some(new) = &delta.new
             && (!FailureLog::of_lws(new).is_empty()
                 || self.failure_log_for(new).is_some_and(|log| !log.is_empty()))
@@ -112,8 +114,8 @@ impl Cache {
         }
     }
 
-    /// Updates the node failures that are not yet stored after a DisaggregatedSet changed. Enqueues
-    /// the capacity controller if the set has node failures.
+    /// Handles a change of a DisaggregatedSet: updates the node failures that the cache holds until
+    /// the set's status stores them. Enqueues the capacity controller if the set has node failures.
     pub(super) fn track_ds_failures(&mut self, delta: &Delta<Ds>, triggers: &mut Triggers) {
         if let Some(new) = &delta.new
             && !FailureLog::of_ds(new).is_empty()
@@ -133,8 +135,9 @@ impl Cache {
         }
     }
 
-    /// On a standby manager, forgets unstored node failures that are older than a failover takes.
-    /// Its watch may have skipped the status update that stored them.
+    /// On a standby manager, forgets the node failures that have waited longer than
+    /// [`TOMBSTONE_TTL`] to appear in a status. The watch may have skipped the status update that
+    /// stored them, so they could otherwise stay forever.
     pub(super) fn expire_unstored_failures(&mut self, now: Duration) {
         self.unstored_failures.retain(|_, unstored| {
             let start = *unstored.ttl_start.get_or_insert(now);
@@ -177,8 +180,9 @@ impl Cache {
         triggers.add_capacity(lws.key());
     }
 
-    /// Returns the failed start of `pod`, and the UID under which to log it. A Kueue timeout uses
-    /// the leader's UID, because Kueue marks every pod of the group for a single failure.
+    /// Builds the `status.nodeFailures` entry for a pod that failed to start, and the UID that is
+    /// its key. For a Kueue timeout, that is the leader's UID, so that the group counts once
+    /// although Kueue marks all its pods.
     // Test: `timeout_of_kueue_is_one_missed_deadline_of_the_whole_group`.
     fn failed_start(&self, lws: &Lws, pod: &Pod) -> Option<(String, NodeFailure)> {
         if pod.is_rejected {
@@ -199,7 +203,7 @@ impl Cache {
     }
 
     /// Returns whether the group of `pod` has never been ready. Returns false if the pod's own
-    /// leader is gone, because a replacement leader with the same name cannot tell.
+    /// leader is gone, because only that leader recorded whether the group had been ready.
     fn is_in_starting_group(&self, pod: &Pod) -> bool {
         let Some(leader) = self.leader_of(pod) else {
             return false;
@@ -209,8 +213,8 @@ impl Cache {
         (pod.is_leader() || is_its_worker) && !state::was_ready(&leader.meta)
     }
 
-    /// Forgets the cached node failures that the set with the UID `keeper` has now stored in its
-    /// status. Forgets all of them if the set no longer has `avoidNodes`.
+    /// Removes from the cache the node failures that now appear in the status of the set with the
+    /// UID `keeper`. Removes all of that set's failures if it no longer has `avoidNodes`.
     fn forget_stored(&mut self, keeper: &Uid, read: impl FnOnce() -> FailureLog) {
         let Some(unstored) = self.unstored_failures.get_mut(keeper) else {
             return;

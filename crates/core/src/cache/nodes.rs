@@ -15,8 +15,8 @@ use crate::model::{Lws, Node, NodeState, ObjectKey, Pod};
 pub struct LostNodes {
     states: BTreeMap<Arc<str>, NodeState>,
     /// For each deleted Node that still has pods, the time since which it is lost. No object stores
-    /// this time, so a new manager counts from its own first observation. Kubernetes removes those
-    /// pods within about a minute anyway.
+    /// this time, so it starts over when the manager restarts. That matters little, because
+    /// Kubernetes removes those pods within about a minute.
     deleted_since: BTreeMap<Arc<str>, Timestamp>,
     /// The time since which at least half of the cluster's nodes are ready, or `None` while most
     /// nodes are lost.
@@ -133,8 +133,11 @@ impl Cache {
     }
 
     /// Returns the time from which `pod` counts as blocking its replacement, which needs the same
-    /// name. That is `afterSeconds` after its node was lost, or else when it is [stuck
-    /// terminating](Self::stuck_at) past its grace period.
+    /// name.
+    ///
+    /// - On a lost node, that is `nodeLost.afterSeconds` after the loss, or never if lws will
+    ///   force-delete the pod.
+    /// - Otherwise the pod must be [stuck terminating](Self::stuck_at) and past its grace period.
     pub(crate) fn blocks_replacement_at(&self, lws: &Lws, pod: &Pod) -> Option<Timestamp> {
         let Some(node) = self.lost_node_of(pod) else {
             return Some(self.stuck_at(pod)?.max(pod.overdue_at()?));
@@ -211,8 +214,8 @@ impl Cache {
         let previous = self.lost_nodes.states.remove(name);
         let was_lost = previous.is_some();
         self.lost_nodes.deleted_since.remove(name);
-        // If the deleted Node was already lost, keep that earlier time. A cloud provider deletes a
-        // Node only some time after it became unreachable.
+        // If the Node was not ready before its deletion, count it as lost since it became not
+        // ready. A cloud provider deletes a Node only some time after it became unreachable.
         if delta.new.is_none()
             && let Some(since) = previous.and_then(NodeState::lost_since)
         {
@@ -236,7 +239,7 @@ impl Cache {
     /// Recomputes the time since which at least half of the nodes have been ready.
     ///
     /// The time is derived from the Nodes, so it survives a restart of the manager. For example,
-    /// with 5 nodes, it is the time at which the third of the ready nodes became ready.
+    /// with 5 nodes, it is the time since which 3 of the currently ready nodes have been ready.
     fn update_cluster_stability(&mut self) {
         let mut ready: Vec<_> = self
             .nodes
@@ -255,8 +258,8 @@ impl Cache {
     /// Enqueues the group and LeaderWorkerSet of a pod on a lost node.
     pub(super) fn track_lost_pod(&mut self, delta: &Delta<Pod>, triggers: &mut Triggers) {
         for pod in delta.versions() {
-            // Update the index of lost nodes, because it lists a deleted Node only while that node
-            // has pods.
+            // If the pod's Node was deleted, update the index of lost nodes, which lists a deleted
+            // Node only while it has pods.
             if pod.is_bound() && self.node(&pod.node).is_none() {
                 self.index_node(&pod.node);
             }

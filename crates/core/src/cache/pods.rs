@@ -14,7 +14,8 @@ use crate::model::identity::parse_ordinal;
 use crate::model::membership::worker_ordinal_of;
 use crate::model::{ControllerRef, FOREGROUND_FINALIZER, ObjectKey, Pod, Uid, state};
 
-/// How long a standby manager remembers a deleted pod. This must be longer than a leader election.
+/// How long a standby manager remembers a deleted pod. This must be longer than a leader election,
+/// so that the new active manager still handles the deletion.
 pub const TOMBSTONE_TTL: Duration = Duration::from_secs(60);
 
 /// The maximum number of deleted pods that are remembered per group. Without a limit, a tenant
@@ -41,9 +42,10 @@ pub struct Tombstone {
     /// The leader pod that controlled the worker's StatefulSet, if that StatefulSet was observed.
     pub sts_owner: Option<ControllerRef>,
     /// How many consecutive pods with this name a kubelet has [rejected](Pod::is_rejected). The
-    /// count restarts when the tombstone is removed.
+    /// count restarts once this record is removed.
     pub rejections: u32,
-    /// When `Cache::expire_tombstones` first saw this tombstone. Its expiry counts from then.
+    /// When `Cache::expire_tombstones` first saw this deleted pod. A standby manager forgets the
+    /// pod [`TOMBSTONE_TTL`] later.
     ttl_start: Option<Duration>,
 }
 
@@ -53,7 +55,7 @@ pub struct Tombstone {
 pub struct CachedGroup {
     has_leader: bool,
     workers: KeySet,
-    /// The latest tombstone for each pod name.
+    /// The last state of the most recently deleted pod of each name.
     tombstones: BTreeMap<ObjectKey, Tombstone>,
 }
 
@@ -64,7 +66,7 @@ impl CachedGroup {
     }
 
     /// Iterates over the deleted pods that no reconcile has handled yet, ordered by name. They can
-    /// include the previous leader, and the group may then have no existing pods.
+    /// include a failed leader, so a group may consist of deleted pods only.
     pub fn tombstones(&self) -> impl Iterator<Item = &Tombstone> {
         self.tombstones.values()
     }
@@ -139,8 +141,8 @@ pub(super) struct Pods {
 }
 
 impl Pods {
-    /// Updates the pod, its indexes and its group's tombstones. For a deleted pod, `sts_owner` is
-    /// the controller of its StatefulSet.
+    /// Updates the pod, its indexes and its group's record of deleted pods. For a deleted worker,
+    /// `sts_owner` is the leader that controls its StatefulSet.
     pub(super) fn apply(&mut self, delta: &Delta<Pod>, sts_owner: Option<ControllerRef>) {
         match (&delta.old, &delta.new) {
             // Most updates change only the status, which is not indexed.
@@ -231,8 +233,9 @@ impl Pods {
         self.drop_if_empty(key);
     }
 
-    /// Adds a tombstone for a deleted worker. Does nothing if the leader is missing or terminating,
-    /// because the whole group is then being removed and the deletion is no failure.
+    /// Remembers a deleted worker as a [`Tombstone`], so that a reconcile can treat the deletion as
+    /// a failure. Does nothing if the leader is missing or terminating, because the whole group is
+    /// then being removed anyway.
     fn add_tombstone(&mut self, pod: &Arc<Pod>, sts_owner: Option<ControllerRef>) {
         let key = group_of(pod);
         let Some(leader) = self.objects.get(&key) else {
@@ -267,9 +270,9 @@ impl Pods {
         }
     }
 
-    /// Sets the leader of the tombstones whose StatefulSet was cached only after the pod's
-    /// deletion. A known leader is never overwritten, so that a failure is not attributed to a
-    /// later leader.
+    /// Records `leader` on the tombstones (deleted workers) of the StatefulSet `sts`, for when
+    /// `sts` is cached only after their deletion. A recorded leader is never overwritten, so that
+    /// an old failure cannot recreate a later group.
     pub(super) fn resolve_tombstone_owners(
         &mut self,
         sts: &Uid,
@@ -286,7 +289,7 @@ impl Pods {
         }
     }
 
-    /// Drops the tombstones of a leader's group, except the leader's own tombstone.
+    /// Forgets the deleted workers of a leader's group. The record of a failed leader is kept.
     fn clear_tombstones(&mut self, leader: &Pod) {
         if let Some(group) = self.groups.get_mut(leader.key()) {
             group
@@ -328,9 +331,9 @@ fn is_live_leader(pod: &Pod) -> bool {
 
 /// Returns the last state of an Ordinal leader if its StatefulSet is deleting it because it failed.
 ///
-/// The pod must have failed before its deletion began, because any deleted pod can fail when its
-/// containers exit. A foreground deletion is ignored: it comes from the group controller, which has
-/// already handled the failure.
+/// The pod must have failed before its deletion began, because even a healthy pod can end as
+/// `Failed` when it is deleted. A foreground deletion is ignored: it comes from the group
+/// controller, which has already handled the failure.
 fn failed_leader<'a>(old: &'a Arc<Pod>, new: Option<&'a Arc<Pod>>) -> Option<&'a Arc<Pod>> {
     if old.is_hash() {
         return None;

@@ -37,8 +37,8 @@ impl Cache {
         {
             return false;
         }
-        // Reconcile if any pod of the group has failed, because the response may be waiting for
-        // this update.
+        // Reconcile if any pod of the group has failed, because the group's recreation may be
+        // waiting for this update.
         if !old.is_none_or(needs_no_action) || !self.is_group_routine(new) {
             return false;
         }
@@ -100,9 +100,10 @@ impl Cache {
     }
 }
 
-/// Returns the pod state that the `group-ready` readiness gate depends on: whether the pod has that
-/// gate and ready containers, and the gate's current condition. [`Cache::index_ready_worker`]
-/// handles changes of `Ready`.
+/// Returns the pod state that the `group-ready` readiness gate depends on:
+///
+/// 1. Whether the pod has that gate and its containers are ready.
+/// 2. The current status of the `group-ready` condition.
 fn gate_inputs(pod: &Pod) -> (bool, Option<bool>) {
     let is_up = pod.phase == Phase::Running && pod.containers_ready;
     (pod.has_group_gate && is_up, pod.group_ready)

@@ -1,9 +1,8 @@
 //! Counts the ready pods of worker StatefulSets, so that group readiness does not depend on the
 //! StatefulSet's status.
 //!
-//! While many groups start, that status lags behind the pods by many seconds. The StatefulSet
-//! controller has little concurrency, and writes a status only after it has created the pods of
-//! earlier queue items.
+//! While many groups start, that status lags behind the pods by many seconds, because the
+//! StatefulSet controller is busy creating the pods of other StatefulSets.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -49,9 +48,9 @@ impl Cache {
         if old == new {
             return;
         }
-        // Enqueue only if all workers are ready before a removal or after an addition. For example,
-        // with 3 workers, a change from 2 to 3 ready pods or back enqueues the group, but 1 to 2
-        // does not.
+        // Enqueue only if the group enters or leaves the state in which all workers are ready. For
+        // example, with 3 workers, a change from 2 to 3 ready pods or back enqueues the group, but
+        // 1 to 2 does not.
         if let Some((id, ordinal)) = old {
             self.trigger_if_all_ready(&id, triggers);
             if let Some(ordinals) = self.ready_workers.get_mut(&id) {

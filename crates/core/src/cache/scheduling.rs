@@ -1,8 +1,8 @@
 //! Caches the objects for gang scheduling: Workloads, PodGroups, and the pods that reference them.
 //!
-//! A PodGroup can be observed before its pods, so it is deleted only after it has been unneeded for
-//! a grace period. The controller decides which PodGroups are needed, and the cache stores when
-//! each became unneeded.
+//! A new PodGroup can appear in the cache before its pods and look unneeded. So it is deleted only
+//! after it has been unneeded for a grace period. The controller decides which PodGroups are
+//! needed, and the cache stores when each became unneeded.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -140,7 +140,8 @@ impl Cache {
 
     /// Marks these PodGroups of a LeaderWorkerSet as unneeded, and its other PodGroups as needed.
     ///
-    /// A start time in the future is reset, so that setting the clock back does not delay cleanup.
+    /// If a PodGroup is recorded as unneeded since a future time, that time is reset to `now`, so
+    /// that setting the clock back does not delay its deletion.
     pub fn mark_unneeded(&mut self, lws_key: &ObjectKey, unneeded: &[Uid], now: Timestamp) {
         mark_unneeded(&mut self.gangs.native, lws_key, unneeded, now);
         mark_unneeded(&mut self.gangs.volcano, lws_key, unneeded, now);

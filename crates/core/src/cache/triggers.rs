@@ -4,10 +4,10 @@
 //! updated. Each kind has its own watch, so events can arrive in any order. Every object that a
 //! reconcile reads must therefore trigger that reconcile, in case the object arrives last.
 //!
-//! Most groups depend only on their own objects. Groups that are [gated](Pod::is_gated), [in
-//! restart backoff](Pod::is_recreate_pending) or [exhausted](Pod::is_exhausted) also wait for
-//! changes elsewhere. The cache indexes these groups, so that such a change need not enqueue every
-//! group.
+//! Most groups depend only on their own objects. A group also waits for changes elsewhere if it has
+//! a [scheduling gate](Pod::is_gated), is [in restart backoff](Pod::is_recreate_pending) or is
+//! [stopped at its restart limit](Pod::is_exhausted). The cache indexes these groups, so that such
+//! a change need not enqueue every group.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -42,9 +42,9 @@ pub struct Triggers {
     pub ds_spec_changed: BTreeSet<ObjectKey>,
 }
 
-/// The LeaderWorkerSets whose exhausted (`retained`) or gated groups must be enqueued after a batch
-/// of pod changes. They are collected first, because enqueuing them once per pod would make a
-/// relist quadratic.
+/// The LeaderWorkerSets to recheck after a batch of pod changes, because they may have groups that
+/// are stopped at their restart limit (`retained`) or have a scheduling gate (`gated`). Collecting
+/// them avoids one recheck per pod, which would make a relist quadratic.
 #[derive(Default)]
 pub(super) struct WaitingGroups {
     retained: BTreeSet<ObjectKey>,
@@ -79,7 +79,8 @@ impl Triggers {
     }
 
     /// Enqueues the DisaggregatedSet that controls a LeaderWorkerSet or scaler. Also enqueues the
-    /// DisaggregatedSet in its labels, which may be waiting for this object's name to become free.
+    /// DisaggregatedSet that the object's labels name, which may be waiting to create an object of
+    /// the same name.
     pub(super) fn add_for_ds_child<T: Object>(&mut self, delta: &Delta<T>) {
         for version in delta.versions() {
             let meta = version.meta();
@@ -124,7 +125,8 @@ impl Cache {
     ///
     /// - All groups if the set is new, because they may have been reconciled before it was cached.
     /// - All groups if a setting changed, because many settings apply without a rollout.
-    /// - The gated, exhausted and backing-off groups if the set was scaled or deleted.
+    /// - If the set was scaled or deleted, only the groups that are waiting: behind a scheduling
+    ///   gate, in a restart backoff, or stopped at their restart limit.
     pub(super) fn trigger_for_lws(&self, delta: &Delta<Lws>, triggers: &mut Triggers) {
         let Some(lws_key) = delta.versions().next().map(|object| object.key().clone()) else {
             return;
@@ -149,8 +151,8 @@ impl Cache {
             triggers.lws_spec_changed.insert(lws_key.clone());
         }
         triggers.add_for_ds_child(delta);
-        // Also enqueue the other roles that have gated leaders. When they may start depends on this
-        // role's size and status.
+        // Also enqueue the sets of the other roles whose leaders have a scheduling gate. Whether
+        // those leaders may start depends on this role's size and status.
         self.trigger_gated(&lws_key, triggers);
         triggers.lws.insert(lws_key);
     }
@@ -167,7 +169,8 @@ impl Cache {
             let meta = &version.meta;
             triggers.lws.extend(meta.lws_key());
             triggers.lws.extend(controlling_lws(meta));
-            // A StatefulSet that is not labeled with a LeaderWorkerSet does not belong to a group.
+            // If the StatefulSet lacks the LeaderWorkerSet name label, it belongs to no group, so
+            // enqueue none.
             if meta.labels.get(label::NAME).is_none() {
                 continue;
             }
@@ -187,8 +190,9 @@ impl Cache {
         }
     }
 
-    /// Enqueues the Deployment's LeaderWorkerSet, and those of its groups that may not restart
-    /// again, because a rollout or scale-down can remove them.
+    /// Enqueues the Deployment's LeaderWorkerSet. Also enqueues the groups that are stopped at
+    /// their restart limit, because lws must release their pods if a rollout or scale-down removes
+    /// them.
     pub(super) fn trigger_for_deployment(
         &self,
         delta: &Delta<Deployment>,
@@ -247,15 +251,15 @@ impl Cache {
     }
 
     /// Enqueues the owner of a Service, and the set or group with the same name. If that group's
-    /// leader is gated, also enqueues its LeaderWorkerSet, which removes the gate once the Service
-    /// exists.
+    /// leader has a scheduling gate, also enqueues its LeaderWorkerSet, whose controller removes
+    /// the gate once the Service exists.
     pub(super) fn trigger_for_service(&self, delta: &Delta<Service>, triggers: &mut Triggers) {
         for version in delta.versions() {
             let key = &version.meta.key;
             triggers.lws.extend(controlling_lws(&version.meta));
             triggers.lws.extend(self.lws(key).map(|_| key.clone()));
-            // A DisaggregatedSet can own a Service too, because it takes over that of a deleted
-            // LeaderWorkerSet.
+            // Also enqueue an owning DisaggregatedSet. It takes over the Service when one of its
+            // LeaderWorkerSets is deleted.
             triggers.ds.extend(controlling_ds(&version.meta));
             let leader = self.pod(key).filter(|pod| pod.is_leader());
             let Some(group) = controlling_pod(&version.meta).or(leader.map(|_| key.clone())) else {
@@ -270,11 +274,12 @@ impl Cache {
         }
     }
 
-    /// Enqueues a changed pod's group, unless the update needs no reconcile, and the sets that read
-    /// the changed fields. Collects in `waiting` the sets whose other groups may wait for this pod.
+    /// Enqueues the group of a changed pod, unless the update is routine. Also enqueues the sets
+    /// that read the changed fields. Adds a set to `waiting` if its other groups may be waiting for
+    /// this change.
     ///
     /// For example, the deletion of the worker `llm-0-1` enqueues the group `llm-0`, which handles
-    /// the failure. It also enqueues the set `llm` if a gated leader may be waiting for old pods to
+    /// the failure. It also enqueues the set `llm` if a new leader may be waiting for old pods to
     /// exit.
     pub(super) fn trigger_for_pod(
         &self,
@@ -302,30 +307,30 @@ impl Cache {
                 .extend(delta.versions().filter_map(|pod| pod.meta.lws_key()));
         }
         triggers.add_for_ds_pod(delta);
-        // With Hash identity, recheck the exhausted groups when a leader changes, because they are
-        // removed once the other leaders fill `replicas`.
+        // With Hash identity, recheck the groups that are stopped at their restart limit when a
+        // leader changes. They are removed once the set has `replicas` other leaders.
         if leader_changed {
             for pod in delta.versions().filter(|pod| pod.is_hash()) {
                 waiting.retained.extend(pod.meta.lws_key());
             }
         }
 
-        // If the pod was deleted or left its set, recheck the set's gated leaders, which may be
-        // waiting for that.
+        // If the pod was deleted or left its set, recheck the set's leaders that have a scheduling
+        // gate. They may be waiting for this pod to go away.
         let old_lws = old.and_then(|pod| pod.meta.lws_key());
         let new_lws = new.and_then(|pod| pod.meta.lws_key());
         if old_lws != new_lws {
             waiting.gated.extend(old_lws);
         }
-        // If the pod was just scheduled, recheck the gated leaders. A rollout starts the next group
-        // once the previous one is scheduled.
+        // If the pod was just scheduled, recheck the leaders that have a scheduling gate, because a
+        // rollout starts the next group once the previous one is scheduled.
         if new.is_some_and(Pod::is_bound) && !old.is_some_and(Pod::is_bound) {
             waiting.gated.extend(new_lws);
         }
     }
 
-    /// Enqueues the exhausted groups and the sets with gated leaders that were collected in
-    /// `waiting`.
+    /// Enqueues what `waiting` has collected: groups that are stopped at their restart limit, and
+    /// sets whose leaders have a scheduling gate.
     pub(super) fn trigger_waiting(&self, waiting: WaitingGroups, triggers: &mut Triggers) {
         for lws_key in waiting.retained {
             triggers.add_groups(self.pods.retained.get(&lws_key));
@@ -345,11 +350,11 @@ impl Cache {
             || (provider == Some(SchedulerProvider::Volcano) && !pod.volcano_group().is_empty())
     }
 
-    /// Enqueues the sets that may be waiting for a change in `lws_key`:
+    /// Enqueues the sets that may be waiting for a change in the LeaderWorkerSet `lws_key`:
     ///
-    /// - The set itself, if its status lists terminating groups.
-    /// - The set and its [peers](Self::peers_of) in a DisaggregatedSet, if they have gated leaders
-    ///   or a surge eviction in progress.
+    /// - That set itself, if `status.unreplacedGroups` lists terminating groups.
+    /// - That set and the [others of its DisaggregatedSet](Self::peers_of), if a leader has a
+    ///   scheduling gate or an eviction waits for a replacement group.
     fn trigger_gated(&self, lws_key: &ObjectKey, triggers: &mut Triggers) {
         let Some(lws) = self.lws(lws_key) else {
             return;
@@ -397,7 +402,8 @@ impl Cache {
         }
     }
 
-    /// Enqueues the groups and LeaderWorkerSets that the owner or the labels of a PodGroup name.
+    /// Enqueues the groups and LeaderWorkerSets that use a PodGroup, as given by its owner
+    /// reference and labels.
     pub(super) fn trigger_pod_group_users(&self, pod_group: &Meta, triggers: &mut Triggers) {
         triggers.groups.extend(controlling_pod(pod_group));
         let index = pod_group.label(label::GROUP_INDEX);
@@ -409,8 +415,9 @@ impl Cache {
         }
     }
 
-    /// When a node's labels change, enqueues the groups whose leader runs there and whose workers
-    /// wait for a topology label.
+    /// When a node's labels change, enqueues the groups whose leader runs on that node and whose
+    /// workers do not exist yet. With exclusive placement, creating the workers needs the node's
+    /// topology label.
     pub(super) fn trigger_for_node(&self, delta: &Delta<Node>, triggers: &mut Triggers) {
         if let Some(new) = &delta.new
             && delta.changes(|node| &node.meta.labels)
@@ -426,8 +433,8 @@ impl Cache {
     /// Returns whether the group uses exclusive placement and has no worker StatefulSet yet.
     fn waits_for_topology(&self, leader: &Pod) -> bool {
         let lws = leader.meta.lws_key().and_then(|lws_key| self.lws(&lws_key));
-        // Check the leader's annotation too, because its revision may use exclusive placement
-        // although the current spec does not.
+        // Check the leader's annotation too, because the leader may come from an older template
+        // that used exclusive placement.
         let is_exclusive = lws.is_some_and(|lws| lws.spec.group_topology().is_some())
             || state::exclusive_topology(&leader.meta).is_some();
         let workers = self.stateful_set(&leader.key().sibling(leader.hostname_or_name()));
@@ -439,8 +446,8 @@ impl Cache {
 /// The fields of a leader pod that the LeaderWorkerSet controller reads. A change to any of them
 /// enqueues the set.
 ///
-/// Readiness is included although it also changes the status of the StatefulSet or Deployment,
-/// because that event may arrive before the pod's own.
+/// That includes readiness. The status of the StatefulSet or Deployment reports it too, but that
+/// event may arrive while the cached pod is still stale.
 #[derive(PartialEq, Eq)]
 struct LeaderView<'a> {
     lws_key: Option<ObjectKey>,

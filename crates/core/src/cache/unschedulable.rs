@@ -32,8 +32,8 @@ impl Cache {
             || self.pods.unschedulable.get(lws.key()).next().is_some()
     }
 
-    /// When a pod's scheduling state changes, enqueues its LeaderWorkerSet if the set lacks
-    /// capacity or did until this change.
+    /// When a pod's scheduling state changes, enqueues its LeaderWorkerSet if the set lacks nodes
+    /// or quota, or lacked them until this change.
     pub(super) fn trigger_for_placement(&self, delta: &Delta<Pod>, triggers: &mut Triggers) {
         let new = delta.new.as_deref();
         let has_placement_changed = delta.changes(placement);
@@ -49,8 +49,8 @@ impl Cache {
                 if has_placement_changed && reclaims::deadline(lws).is_some() {
                     triggers.add_capacity(lws.key());
                 }
-                // This pod is no longer unschedulable, so enqueue the groups on lost nodes. They
-                // were not recreated while it showed that the cluster had no free capacity.
+                // While a pod is unschedulable, lws assumes a full cluster and does not recreate
+                // the groups on lost nodes. This pod no longer is, so enqueue those groups.
                 if pod.is_unschedulable() && !new.is_some_and(Pod::is_unschedulable) {
                     for peer in self.peers_of(lws) {
                         let lost = self.pods_on_lost_nodes(peer.key());
@@ -61,9 +61,9 @@ impl Cache {
         }
     }
 
-    /// Enqueues the LeaderWorkerSets of other revisions in the same DisaggregatedSet that have
-    /// `waitForReplacementSeconds`. The state of `lws` decides whether they get a surge group or
-    /// count as failing.
+    /// Enqueues the LeaderWorkerSets of the other revisions in the DisaggregatedSet of `lws`, if
+    /// they have `waitForReplacementSeconds`. Whether they may start a replacement group for an
+    /// eviction, and whether they count as failing, depends on the state of `lws`.
     pub(super) fn trigger_waiting_peers(&self, lws: &Lws, triggers: &mut Triggers) {
         let revision = lws.meta.label(ds_label::REVISION);
         for peer in self.peers_of(lws) {
@@ -75,8 +75,8 @@ impl Cache {
     }
 
     /// Enqueues the capacity controller if a change to a LeaderWorkerSet can affect which groups
-    /// are reclaimed. If `status.reclaims` or the scheduling deadline changed, also enqueues the
-    /// groups listed there.
+    /// are deleted to free capacity. If `status.reclaims` or the scheduling deadline changed, also
+    /// enqueues the groups in `status.reclaims`.
     pub(super) fn trigger_for_reclaims(&self, delta: &Delta<Lws>, triggers: &mut Triggers) {
         let (old, new) = (delta.old.as_deref(), delta.new.as_deref());
         if let Some(lws) = new

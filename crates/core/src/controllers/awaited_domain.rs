@@ -15,7 +15,7 @@ const UNAVAILABLE: &str = "ComputeDomainUnavailable";
 /// The event and condition reasons which report that a ComputeDomain blocks a leader pod.
 pub const BLOCKED_REASONS: [&str; 2] = [UNEXPECTED_OWNER, UNAVAILABLE];
 
-/// The ComputeDomain that a gated leader waits for.
+/// The ComputeDomain that must be usable before a leader's scheduling gate is removed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AwaitedDomain {
     name: Arc<str>,
@@ -35,8 +35,9 @@ enum DomainState {
 }
 
 impl AwaitedDomain {
-    /// Returns the ComputeDomain that each gated leader of `lws` waits for, by the leader's UID. If
-    /// the feature gate is off and the manager does not watch ComputeDomains, no leader waits.
+    /// Returns the ComputeDomain that each leader of `lws` with a scheduling gate waits for, by the
+    /// leader's UID. If the feature gate is off and the manager does not watch ComputeDomains, no
+    /// leader waits.
     // Tests: `leader_waits_without_the_feature_gate_while_domains_are_maintained`,
     // `leader_without_gpus_waits_for_the_domain_of_its_slice`.
     pub(crate) fn of_leaders(
@@ -67,13 +68,13 @@ impl AwaitedDomain {
         awaited
     }
 
-    /// Returns whether the domain only has to be created.
+    /// Returns whether the only problem is that the ComputeDomain does not exist yet.
     pub(crate) fn is_missing(&self) -> bool {
         self.state == DomainState::Missing
     }
 
     /// Returns the reason to report (one of [`BLOCKED_REASONS`]), or `None` if the ComputeDomain
-    /// only has to be created.
+    /// just does not exist yet.
     pub(crate) fn problem(&self) -> Option<&'static str> {
         match self.state {
             DomainState::Missing => None,
@@ -124,8 +125,8 @@ fn unusable(key: &ObjectKey, (set, uid): (&str, &Uid), cache: &Cache) -> Option<
     None
 }
 
-/// Returns the name and UID of the DisaggregatedSet that owns the ComputeDomain shared by the slice
-/// of `child`. If `child` is orphaned, returns its own UID instead.
+/// Returns the name and UID of the DisaggregatedSet that owns the LeaderWorkerSet `child`, and
+/// therefore the ComputeDomain of its slice. If `child` is orphaned, the UID is that of `child`.
 pub(super) fn slice_owner(child: &Lws) -> (&str, &Uid) {
     let uid = match child.meta.controller_of_kind(Kind::DisaggregatedSet) {
         Some(ds) => &ds.uid,

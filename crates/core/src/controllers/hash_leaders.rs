@@ -74,7 +74,8 @@ impl LeaderCounts {
     }
 
     /// Returns how many leaders count toward `spec.replicas`: those whose scheduling gate was
-    /// removed, and those of exhausted groups. Each takes one *slot* of the ReplicaSet.
+    /// removed, and those of exhausted groups (which may not restart again). Each takes one *slot*
+    /// (replica) of the ReplicaSet.
     pub fn occupied(self) -> usize {
         self.exhausted.saturating_add(self.admitted)
     }
@@ -103,10 +104,11 @@ pub(super) fn replica_set_key(leader: &Pod) -> (&str, &str) {
     )
 }
 
-/// Returns whether an exhausted leader (one that may not restart again) exceeds `replicas` in its
-/// ReplicaSet, so that a scale-down should remove it.
+/// Returns whether an exhausted leader (one that may not restart again) is surplus to the
+/// `replicas` of its ReplicaSet, so that a scale-down should remove it.
 ///
-/// Leaders without a scheduling gate are counted first, then exhausted ones from oldest to newest.
+/// Starting and running leaders fill the replicas first, unless they have a scheduling gate.
+/// Exhausted leaders fill the rest, oldest first.
 // Test: `scale_down_removes_the_newest_exhausted_leaders`.
 pub(super) fn is_surplus(leaders: &[Arc<Pod>], exhausted_leader: &Pod, replicas: usize) -> bool {
     let siblings = || {

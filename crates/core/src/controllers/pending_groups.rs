@@ -59,7 +59,8 @@ impl PendingGroup {
 pub struct Share {
     /// The total requests of the pods that already have the resource.
     pub occupied: u64,
-    /// The total requests of the remaining pods, including those that do not exist yet.
+    /// The total requests of the pods that still lack the resource, including pods that do not
+    /// exist yet.
     pub missing: u64,
 }
 
@@ -83,7 +84,8 @@ impl<'a> DeviceRequests<'a> {
         }
     }
 
-    /// Returns the requests of a group, or `None` if its revision is missing or invalid.
+    /// Returns the device requests of a group's pods, or `None` if its revision is missing or
+    /// invalid.
     pub fn of(&mut self, group: &'a PendingGroup) -> Option<&Amounts> {
         let (lws, revision) = (self.lws, group.revision.as_deref()?);
         let entry = self.by_revision.entry(revision.key());
@@ -129,10 +131,10 @@ pub fn pending_groups(lws: &Lws, shortages: &Shortages, cache: &Cache) -> Vec<Pe
 }
 
 /// Returns the groups of `lws` that [cannot serve](NonServingGroup) and occupy capacity that
-/// another revision needs. Each comes with the name of a waiting leader or set, in the same
-/// LeaderWorkerSet or DisaggregatedSet.
+/// another revision of the same LeaderWorkerSet or DisaggregatedSet waits for. Each group is paired
+/// with the name of the waiting leader or set.
 ///
-/// The waiting revision must have been available before, or be the later revision of a stalled
+/// The waiting revision must have been available before, or be the newer revision of a stalled
 /// rollout. Otherwise two revisions that have never been available could keep taking capacity from
 /// each other.
 // Test: `revision_that_cannot_serve_is_reclaimed_at_once_only_for_one_that_was_available`.
@@ -162,16 +164,17 @@ pub fn reclaimable(lws: &Lws, cache: &Cache) -> Vec<(Members, Arc<str>)> {
     for holder in holders {
         let key = holder.members.leader.meta.label(label::REVISION);
         let own = RevisionOf::new(lws, key, cache);
-        // If this template was applied after the other revision began to fail, it may fix that
-        // failure. So it keeps its capacity until it fails or stalls too.
+        // If this group's template was applied after the waiting revision began to fail, the
+        // template may be the fix. The group then keeps its capacity until its own revision fails
+        // or the rollout stalls.
         let may_still_start = !is_stalled && !lws.is_failing(key);
         let comes_first = |other: &&WaitingRevision<'_>| {
             let revision = RevisionOf::new(other.set, &other.key, cache);
             let has_priority = other.set.was_ever_available(&other.key)
                 && !(may_still_start
                     && was_applied_after_failure(own.applied, other.set.failing_since(&other.key)));
-            // Never reclaim capacity for another role of the same revision, because the roles need
-            // each other to serve.
+            // Never take a group's capacity for another role of the same revision, because the
+            // roles need each other to serve.
             revision.key != own.key && (has_priority || (is_stalled && revision.order > own.order))
         };
         let mut others = waiting.iter().filter(comes_first);
@@ -200,8 +203,8 @@ impl<'a> WaitingRevision<'a> {
             let revision = shortage.members.leader.meta.label(label::REVISION);
             by_revision.entry(revision).or_default().push(shortage);
         }
-        // A leader that a quota rejects does not exist, so its revision is unknown. Assume that
-        // every revision that has been available is waiting.
+        // If a quota rejects a leader pod, the pod does not exist, so its revision is unknown.
+        // Assume that every revision that has ever been available is waiting for quota.
         // Test: `group_that_cannot_serve_gives_its_quota_to_a_rejected_leader`.
         if set.exceeds_quota() && cache.lacks_leaders(set) {
             for revision in &set.status.ever_available_revisions {

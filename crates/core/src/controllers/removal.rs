@@ -51,8 +51,8 @@ pub(super) enum Removal<'a> {
     /// The group [cannot serve](crate::policies::capacity::cannot_serve), and `status.reclaims`
     /// selects it to free its capacity for another revision.
     ReclaimNonServing {
-        /// An unready pod of the group, or the leader if the group cannot serve because of another
-        /// role.
+        /// An unready pod of the group. If only another role of the DisaggregatedSet keeps the
+        /// group from serving, this is the leader.
         unready: &'a Pod,
         /// The name of the leader or set that waits for the capacity.
         waiting: &'a str,
@@ -60,11 +60,12 @@ pub(super) enum Removal<'a> {
     /// The rollout must update an old group, but this leader StatefulSet will not delete it.
     /// Decided in `leaderworkerset::ordinal::verdict`.
     BlocksRollout(&'a StatefulSet),
-    /// The group was scaled down, but this leader StatefulSet deletes no pod while it fails to
-    /// create another one. Decided in `leader_workload::create_retry`.
+    /// A scale-down removed the group, but this leader StatefulSet does not delete the leader: a
+    /// StatefulSet deletes no pods while it fails to create one. Decided in
+    /// `leader_workload::create_retry`.
     ScaledDown(&'a StatefulSet),
-    /// The leader is still gated, but uses ResourceQuota that groups ahead of it need. Decided in
-    /// `leaderworkerset::start`.
+    /// The leader still has its scheduling gate, but uses ResourceQuota that is needed by groups
+    /// that start before it. Decided in `leaderworkerset::start`.
     QuotaNeeded,
     /// A terminating leader or worker is stuck on an unreachable or deleted node, so it is
     /// force-deleted. Decided in `group::node_loss`.
@@ -88,10 +89,11 @@ pub(super) enum UnscheduledPart<'a> {
 pub(super) enum ReclaimPurpose<'a> {
     /// Another group can use the capacity. The field is the name of that group's leader.
     Competitor(&'a str),
-    /// The group must fit into one topology domain, and its current domain is too small.
+    /// The group should try another topology domain (such as a rack), because it must fit into one
+    /// and the current one is too small.
     OtherDomain,
-    /// The group is only the surge group of an eviction, and may occupy capacity that a workload
-    /// outside lws needs.
+    /// The group only exists to replace another group that is about to be evicted, and may occupy
+    /// capacity that a workload outside lws needs.
     OtherWorkloads,
 }
 
@@ -111,7 +113,8 @@ enum Guard<'a> {
     /// The set's `failurePolicy` has not changed. Other changes, such as an autoscaler's, do not
     /// matter.
     FailurePolicyUnchanged,
-    /// The StatefulSet has not changed, and so has the same template, replicas and pods.
+    /// The StatefulSet has not changed, so its cached template, replica count and status are
+    /// current.
     WorkloadUnchanged(&'a StatefulSet),
     /// The pod has not changed.
     PodUnchanged(&'a Pod),
@@ -129,12 +132,13 @@ enum Deletion {
     /// Foreground propagation: all pods stop at once, and the leader pod remains until its workers
     /// are gone.
     WithWorkers,
-    /// Background propagation, as in the StatefulSet controller: the workers stop after the leader.
-    /// The leader must be unchanged, because the decision depends on its state.
+    /// A deletion with background propagation, as the StatefulSet controller uses: the workers stop
+    /// after the leader. The leader must be unchanged, because the decision depends on its state.
     IfUnchanged,
     /// A force deletion, with no grace period and background propagation. Foreground propagation
-    /// would deadlock: the pod would wait for its ResourceClaims, which wait for the pod. A new
-    /// Ordinal leader still stays gated until the old workers are gone.
+    /// would deadlock: the pod would wait for its ResourceClaims, which wait for the pod. With
+    /// Ordinal identity, the new leader still keeps its scheduling gate until the old workers are
+    /// gone.
     // Test: `force_deletion_does_not_wait_for_the_dependents_of_the_pod`.
     Force,
     /// An eviction, which the API server counts against the PodDisruptionBudget.
@@ -153,7 +157,7 @@ impl Removal<'_> {
     // Test: `each_removal_checks_its_guards_before_it_deletes`.
     fn rule(&self) -> Rule<'_> {
         match self {
-            // No guard is needed, because the pod has failed even if the cache is stale.
+            // Nothing needs verifying first, because the pod has failed even if the cache is stale.
             Self::PodFailed(cause) => Rule {
                 guards: vec![],
                 deletion: Deletion::WithWorkers,
@@ -168,8 +172,8 @@ impl Removal<'_> {
                     cause.kind.clone(),
                 )),
             },
-            // No guard is needed, because the restart count was verified before the leader was
-            // annotated as exhausted.
+            // Nothing needs verifying here. The restart count was verified before the leader was
+            // annotated as exhausted (may not restart again).
             Self::Exhausted(_) => Rule {
                 guards: vec![],
                 deletion: Deletion::WithWorkers,
@@ -218,7 +222,7 @@ impl Removal<'_> {
                 deletion: Deletion::WithWorkers,
                 reporting: Reporting::Counted(Intervention::ReclaimForCompetitor),
             },
-            // The LeaderWorkerSet needs no guard here, because the caller verifies it before every
+            // The LeaderWorkerSet is not verified here, because the caller verifies it before every
             // step of a rollout.
             Self::BlocksRollout(sts) => Rule {
                 guards: vec![Guard::WorkloadUnchanged(sts)],
@@ -230,8 +234,8 @@ impl Removal<'_> {
                 deletion: Deletion::IfUnchanged,
                 reporting: Reporting::Logged(Reason::GroupScaledDown),
             },
-            // No guard is needed. If the leader is unchanged, it is still gated, so no work is
-            // lost.
+            // Nothing needs verifying first. The deletion requires an unchanged leader, which still
+            // has its scheduling gate, so no work is lost.
             Self::QuotaNeeded => Rule {
                 guards: vec![],
                 deletion: Deletion::IfUnchanged,
@@ -250,8 +254,8 @@ impl Removal<'_> {
                 deletion: Deletion::Force,
                 reporting: Reporting::Logged(Reason::PodUnreachable),
             },
-            // The leader must be unchanged, so that this cannot override a later deletion with
-            // `--cascade=orphan`.
+            // The leader must be unchanged, so that a stale cache cannot make lws override a user's
+            // deletion with `--cascade=orphan`.
             Self::WorkerStsHeldByFinalizer => Rule {
                 guards: vec![],
                 deletion: Deletion::IfUnchanged,
@@ -301,8 +305,8 @@ impl Removal<'_> {
     }
 
     /// Returns the pod failure to report for this removal, if any. Returns `None` for
-    /// `WorkerReplaced`, because the API server may refuse that eviction. It is reported once the
-    /// leader is terminating.
+    /// `WorkerReplaced`, because the API server may refuse to evict the leader. That failure is
+    /// reported once the leader is terminating.
     pub fn cause(&self) -> Option<&PodFailureCause> {
         match self {
             Self::PodFailed(cause) | Self::LeaderExited(cause) | Self::NodeLost(cause, _) => {
@@ -319,7 +323,7 @@ impl Removal<'_> {
         let warning =
             |reason, note: String| Some(Event::warning(lws, reason, Action::Delete, note));
         match self {
-            // The note says "Worker pod" even for a failed leader, as in the upstream Go
+            // The event says "Worker pod" even for a failed leader, as in the upstream Go
             // controller, because users match on that text.
             Self::PodFailed(cause)
             | Self::WorkerReplaced(cause)

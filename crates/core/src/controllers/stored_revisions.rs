@@ -115,9 +115,10 @@ pub(super) fn restore(lws: &Lws, revision: &Revision) -> Result<LeaderWorkerSetS
 
 /// Returns the `placementPolicy` of a revision.
 ///
-/// Upstream v1.0.0 does not store the policy in its revisions. For those, it is read from `leader`
-/// (the annotations of a leader pod or template of that revision), so that a migration restarts
-/// nothing. If `leader` is `None`, the policy in the current spec is assumed.
+/// The upstream Go controller (v1.0.0) does not store the policy in its revisions. The policy is
+/// then read from `leader`, the annotations of that revision's leader pod or template, so that
+/// migrating from upstream restarts no pods. If `leader` is `None`, the policy in the current spec
+/// is assumed.
 // Test: `revision_without_recorded_placement_is_compared_by_its_leaders`.
 pub(super) fn placement_of(
     lws: &Lws,
@@ -136,8 +137,8 @@ pub(super) fn placement_of(
     let group = StoredTemplates::deserialize(stored.leader_worker_template?).ok();
     let template = group.and_then(|group| group.leader_template.or(group.worker_template));
     let in_template = template.unwrap_or_default().annotations();
-    // Ignore an annotation that the user wrote in the pod template, because it did not come from
-    // `placementPolicy`. Keep it if it equals the current policy.
+    // Ignore a topology annotation that the user wrote in the pod template, because it did not come
+    // from `placementPolicy`. The exception is a value that the current `placementPolicy` also has.
     let level = |key: &str, live: Option<&str>| {
         let in_template = in_template.get(key).map(String::as_str);
         leader

@@ -27,7 +27,7 @@ capacityPolicy: {}
 ";
 /// The `waitForReplacementSeconds` in [`OVERRIDES_WITH_CAPACITY`].
 pub const WAIT_SECONDS: i64 = 720;
-/// The `startupDeadlineSeconds` in both recommended annotations.
+/// The `startupDeadlineSeconds` in [`OVERRIDES_WITH_CAPACITY`] and [`OVERRIDES_WITHOUT_CAPACITY`].
 const STARTUP_SECONDS: i64 = 3600;
 /// The seconds by which the advised `progressDeadlineSeconds` exceeds `startupDeadlineSeconds`.
 const PROGRESS_MARGIN_SECONDS: i64 = 600;
@@ -157,8 +157,8 @@ fn startup_deadline(set: &Set<'_>, changes: &[PolicyChange]) -> Option<i64> {
         return None;
     };
     let suits = |unit: &Unit<'_>| {
-        // The startup deadline must not exceed a role's own `progressDeadlineSeconds`, which the
-        // annotation cannot raise.
+        // The startup deadline must not exceed a role's own `progressDeadlineSeconds`, because the
+        // `overrides` annotation cannot raise that field.
         let own = unit.spec.progress_deadline_seconds;
         let is_too_late = set.subject.kind == Kind::DisaggregatedSet
             && own.is_some_and(|it| i64::from(it) < seconds);
@@ -168,8 +168,9 @@ fn startup_deadline(set: &Set<'_>, changes: &[PolicyChange]) -> Option<i64> {
     (is_valid && set.all_units().all(suits)).then_some(seconds)
 }
 
-/// Returns the new `progressDeadlineSeconds`, or `None` if no change is needed. A deadline is added
-/// along with `maxSurge`, and an existing deadline is raised if groups may start too slowly for it.
+/// Returns the new `progressDeadlineSeconds`, or `None` if no change is needed. Adds a deadline if
+/// the `changes` set `maxSurge`. Raises an existing deadline if it could expire while a group is
+/// still starting.
 fn progress_deadline(
     set: &Set<'_>,
     changes: &[PolicyChange],
@@ -201,8 +202,8 @@ fn startup_deadlines(set: &Set<'_>) -> Vec<i64> {
     deadlines.map(i64::from).collect()
 }
 
-/// Returns the shortest startup deadline that expires after all startup probes and after the
-/// initial delays of all readiness probes.
+/// Returns the shortest startup deadline that is longer than the time limit of every startup probe
+/// and the initial delay of every readiness probe.
 fn seconds_for_probes(unit: &Unit<'_>) -> i64 {
     let templates = &unit.spec.leader_worker_template;
     let pods = [templates.leader_template(), &templates.worker_template];

@@ -15,12 +15,13 @@ use super::verdict::{Capacity, MissingCapacity, UnknownReason};
 pub(super) struct Capacities {
     /// Whether one more group of each role and sub-role fits, in one slice at a time.
     pub each_unit: Capacity,
-    /// Like `each_unit`, but for all slices that a rollout updates at once.
+    /// Whether one more group of each role and sub-role fits in all slices that a rollout updates
+    /// at once.
     pub each_unit_at_once: Capacity,
-    /// Like `each_unit`, but only for the roles that [need a surge group](Unit::needs_added_group)
-    /// to keep serving during a rollout.
+    /// Whether one more group fits for each role that [needs one](Unit::needs_added_group) to keep
+    /// serving during a rollout, in one slice at a time.
     pub rollout: Capacity,
-    /// Like `rollout`, but for all slices that a rollout updates at once.
+    /// Whether the extra groups that a rollout needs fit in all slices that it updates at once.
     pub rollout_at_once: Capacity,
     /// For each entry of `Set::units`, the free capacity after one of its nodes is drained or lost.
     pub without_node: Vec<CapacityWithoutNode>,
@@ -29,10 +30,10 @@ pub(super) struct Capacities {
 /// The free capacity that remains after a node is drained or lost.
 #[derive(Clone)]
 pub(super) struct CapacityWithoutNode {
-    /// Whether a whole surge group fits while the old group still runs.
+    /// Whether a whole replacement group fits while the old group still runs.
     pub surge_group: Capacity,
-    /// Whether the pods of the removed node fit elsewhere. The other pods of their group reuse
-    /// their current nodes, and the group reuses its quota.
+    /// Whether the pods of the drained or lost node fit elsewhere. Assumes that the other pods of
+    /// their group reuse their nodes, and that the group needs no more quota.
     pub replacement: Capacity,
 }
 
@@ -78,7 +79,7 @@ impl Capacities {
     }
 }
 
-/// An additional group, and the index of its slice.
+/// A group that the estimate tries to place, and the index of its slice.
 type Added<'a> = (&'a GroupNeeds<'a>, u64);
 
 struct Estimator<'a> {
@@ -90,7 +91,7 @@ struct Estimator<'a> {
     /// slice has scheduled pods.
     slice_domains: BTreeMap<u64, &'a str>,
     /// The desired groups that do not exist yet, for example because the manifest is not applied.
-    /// They are placed before any additional group.
+    /// The estimate places them first.
     missing: Vec<Added<'a>>,
     /// The free capacity after the `missing` groups are placed.
     free: Free<'a>,
@@ -151,9 +152,9 @@ impl<'a> Estimator<'a> {
         capacity
     }
 
-    /// Estimates the free capacity after one of the role's nodes is removed. Assumes the worst
-    /// case: the node with the most pods of the set, and among those the node with the most free
-    /// capacity.
+    /// Estimates the free capacity after one of the role's nodes is removed. Removes the node
+    /// that runs pods of the most pod templates of the set, and among those the node with the most
+    /// free capacity.
     fn without_node(&self, group: &'a GroupNeeds<'a>) -> CapacityWithoutNode {
         let (mut surge_group, mut replacement) = (Capacity::Yes, Capacity::Yes);
         for slice in self.distinct_slices() {
@@ -189,7 +190,8 @@ impl<'a> Estimator<'a> {
                 }
                 replacement = match free.take(&displaced, &near) {
                     Ok(()) => replacement.max(self.yes_unless_unknown(&evicted)),
-                    // The whole group may still fit into another domain.
+                    // The displaced pods do not fit on their own, but the whole group may still fit
+                    // into another topology domain.
                     Err(_) => replacement.max(on_nodes),
                 };
             }
@@ -311,10 +313,11 @@ impl<'a> Estimator<'a> {
 /// The free capacity on the nodes that the set could use.
 #[derive(Clone)]
 struct Free<'a> {
-    /// The unrequested resources of each node that could initially fit a pod of the set. `Rc` makes
-    /// cloning this map cheap.
+    /// The unrequested resources by node. Omits the nodes on which no pod of the set fit when the
+    /// estimate began. `Rc` makes cloning this map cheap.
     resources: BTreeMap<&'a str, Rc<ResourceAmounts>>,
-    /// The pairs of topology key and domain that contain a pod of any group in the namespace.
+    /// The topology domains, as (node label, value), in which any group of the namespace already
+    /// has a pod.
     occupied: BTreeSet<(&'a str, &'a str)>,
 }
 
@@ -359,7 +362,7 @@ impl<'a> Free<'a> {
     }
 
     /// Reserves resources on `nodes` for the given number of pods of each template. If not all pods
-    /// fit, reserves nothing and returns the number of pods that would fit as the error.
+    /// fit, reserves nothing, and the error is the number of pods that would fit.
     fn take(&mut self, pods: &[(&'a PodNeeds<'a>, u64)], nodes: &[&'a str]) -> Result<(), u64> {
         let mut changed: BTreeMap<&'a str, Rc<ResourceAmounts>> = BTreeMap::new();
         let (mut fitting, mut is_complete) = (0, true);

@@ -31,7 +31,8 @@ struct FieldChange {
     /// The JSON pointer to the field within `owner`.
     field: &'static str,
     value: u64,
-    /// Whether the `overrides` annotation can set this field, and then takes precedence.
+    /// Whether the `overrides` annotation can set this field. If it does, its value takes
+    /// precedence over the spec.
     is_overridable: bool,
 }
 
@@ -83,7 +84,7 @@ fn lws_limits(set: &Value) -> Option<Vec<FieldChange>> {
     Some(vec![change(MAX_SURGE, 0), change(MAX_UNAVAILABLE, 1)])
 }
 
-/// Returns the new `maxUnavailable` of each role and sub-role that the conditions name.
+/// Returns the `maxUnavailable` that the set's status conditions advise for each role and sub-role.
 fn ds_limits(set: &Value) -> Option<Vec<FieldChange>> {
     let spec: DisaggregatedSetSpec = serde_json::from_value(raw(set, "/spec").clone()).ok()?;
     let advised = |role: &str, sub_role: Option<&str>| {
@@ -115,8 +116,8 @@ fn ds_limits(set: &Value) -> Option<Vec<FieldChange>> {
 }
 
 /// If the rollout has missed its progress deadline, raises each `progressDeadlineSeconds` so that
-/// the rollout gets at least one more full period from `now`. The new value is a multiple of the
-/// current value, so that the patch does not change every second.
+/// at least its current value remains after `now`. The new value is a multiple of the current one,
+/// so that the patch does not change every second.
 fn extended_deadlines(set: &Value, now: Timestamp) -> Option<Vec<FieldChange>> {
     let mut conditions = list_at(set, "/status/conditions").iter();
     if !conditions.any(|condition| condition["reason"] == DEADLINE_EXCEEDED) {
@@ -128,7 +129,8 @@ fn extended_deadlines(set: &Value, now: Timestamp) -> Option<Vec<FieldChange>> {
         let current = raw(set, &format!("{owner}{PROGRESS_DEADLINE}")).as_i64()?;
         let extended = current.checked_mul(elapsed.checked_div(current)? + 2)?;
         Some(FieldChange {
-            // On a DisaggregatedSet, the annotation sets the deadline of the set, not of a role.
+            // On a DisaggregatedSet, the `overrides` annotation can set the deadline of the set,
+            // but not that of a role.
             is_overridable: owner == "/spec",
             owner,
             field: PROGRESS_DEADLINE,
@@ -146,7 +148,8 @@ fn extended_deadlines(set: &Value, now: Timestamp) -> Option<Vec<FieldChange>> {
 fn with_changes(kind: Kind, set: &Value, mut changes: Vec<FieldChange>) -> Value {
     let stored_keys = overrides::keys(kind, set).unwrap_or_default();
     let (mut changed, mut keys) = (set.clone(), stored_keys.clone());
-    // The annotation has one value for all roles. Write the highest value last, so that it wins.
+    // The `overrides` annotation has one value for all roles. Write the highest value last, so that
+    // it wins.
     changes.sort_by_key(|change| change.value);
     for change in changes {
         if change.is_overridable

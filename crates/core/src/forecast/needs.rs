@@ -29,7 +29,7 @@ pub(super) type ResourceAmounts = BTreeMap<String, i128>;
 pub struct Cluster {
     /// All nodes.
     pub nodes: Vec<Value>,
-    /// The pods of all namespaces that have not finished.
+    /// The pods that have not finished, in all namespaces.
     pub pods: Vec<Value>,
     /// The ResourceQuotas of the set's namespace, or `None` if they could not be listed.
     pub quotas: Option<Vec<Value>>,
@@ -280,8 +280,9 @@ pub(super) fn amounts(list: &Value) -> ResourceAmounts {
         .collect()
 }
 
-/// Returns a template with only the node constraints of an additional pod. Most come from the
-/// running `pod`, because admission can add to the `template`, for example for a RuntimeClass.
+/// Returns a pod template with only the node constraints that a new pod would have. Most are read
+/// from the running `pod` rather than the `template`, because admission can add constraints, for
+/// example for a RuntimeClass.
 fn constraints(set: &Set<'_>, unit: &Unit<'_>, template: &Value, pod: &Value) -> PodTemplate {
     let (own, admitted) = (&template["spec"], &pod["spec"]);
     // lws adds a node selector that ties a running worker to its leader's topology domain. Remove
@@ -349,8 +350,9 @@ fn unknown_reason_of_unit(unit: &Unit<'_>) -> Option<UnknownReason> {
     }
 }
 
-/// Finds a scheduling constraint that the estimate does not model. Reads the scheduling gates and
-/// the pod affinity from the `template`, because lws adds its own to each `pod`.
+/// Finds a scheduling constraint that the capacity estimate does not model. Reads the scheduling
+/// gates and the pod affinity from the `template`, because the running `pod` also has those that
+/// lws added.
 fn unknown_reason_of_pod(
     template: &Value,
     pod: &Value,

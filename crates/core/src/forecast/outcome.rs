@@ -29,10 +29,10 @@ const EVICTION_SECONDS: i64 = 300;
     rename_all_fields = "camelCase"
 )]
 pub enum PredictedOutcome {
-    /// Each group serves until its replacement does.
+    /// Serving is not affected: each group keeps serving until its replacement is ready.
     Serves,
-    /// Each group serves until its replacement does, provided that the model loads within
-    /// `waitForReplacementSeconds`. The load time is unknown.
+    /// Each group keeps serving until its replacement is ready, if the model loads within
+    /// `waitForReplacementSeconds`. The actual load time is unknown.
     ServesIfLoadedInTime {
         /// The value of `waitForReplacementSeconds`.
         wait_seconds: i64,
@@ -43,18 +43,19 @@ pub enum PredictedOutcome {
     Paused,
     /// The old groups keep serving, but the drain or rollout cannot finish until capacity is added.
     WaitsForCapacity,
-    /// The old groups keep serving, but several slices may each take part of the free capacity, so
-    /// that no slice finishes its rollout.
+    /// The old groups keep serving, but the rollout may stall: slices that update at once can split
+    /// the free capacity so that none of them has enough.
     MayStall,
     /// The old groups keep serving, but the set's limits prevent the drain or rollout from ever
     /// finishing.
     Blocked,
     /// The model survives one drain, but nothing prevents further drains from stopping all groups.
     Unprotected,
-    /// Without a readiness probe, an old group stops while its replacement is still loading.
+    /// The pods have no readiness probe, so an old group stops while its replacement is still
+    /// loading the model.
     Unprobed,
-    /// The model is down from the end of `waitForReplacementSeconds` until the surge group is
-    /// ready.
+    /// The model loads too slowly: `waitForReplacementSeconds` expires and the old group is
+    /// evicted. The model is then down until the replacement is ready.
     LoadsTooLong {
         /// The length of the outage in seconds.
         seconds: i64,
@@ -66,7 +67,7 @@ pub enum PredictedOutcome {
         /// The length of the outage in seconds, if the model's load time is known.
         seconds: Option<i64>,
     },
-    /// The model is down until the node returns or another is added.
+    /// The model is down until the node returns or another node is added.
     DownUntilCapacity,
     /// The model is down until the node returns or its Node object is deleted. Free capacity does
     /// not help.
@@ -121,13 +122,13 @@ impl PredictedOutcome {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PredictedOutcomes {
-    /// A drain of one node, which stays cordoned.
+    /// The outcome of draining one node, which stays cordoned.
     pub drain: PredictedOutcome,
-    /// A rollout of a valid template that has the same resource requests.
+    /// The outcome of a rollout to a valid template that has the same resource requests.
     pub rollout: PredictedOutcome,
-    /// A crash of one pod.
+    /// The outcome of a crash of one pod.
     pub crash: PredictedOutcome,
-    /// One node becomes unreachable.
+    /// The outcome if one node becomes unreachable.
     pub lost_node: PredictedOutcome,
 }
 
@@ -191,8 +192,8 @@ fn rollout(set: &Set<'_>, capacities: &Capacities, assumed: bool) -> PredictedOu
     }
 }
 
-/// Returns under which condition the rollout limits allow an outage of a slice, in a rollout from
-/// `old` to `new`.
+/// Returns whether the limits let a rollout from `old` to `new` take a whole slice out of service:
+/// never, only without free capacity, or at once.
 fn outage(old: &Set<'_>, new: &Set<'_>) -> Outage {
     if new.subject.kind == Kind::LeaderWorkerSet {
         let old_groups = u32::try_from(old.replicas_of("")).ok();
@@ -323,8 +324,9 @@ impl<'a> AffectedUnit<'a> {
         }
     }
 
-    /// Returns the outcome of a lost node if the old pods remain and their names block a
-    /// replacement. Only a surge group, which has other names, can then restore service.
+    /// Returns the outcome of a lost node if its pods cannot be deleted, so that no replacement can
+    /// reuse their names. Only a surge group (an extra group with new pod names) can then restore
+    /// service.
     fn lost_index(&self, assumed: bool) -> PredictedOutcome {
         let spec = &self.unit.spec;
         let policy = spec.failure_policy.clone().unwrap_or_default();

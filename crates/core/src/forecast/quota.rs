@@ -1,4 +1,4 @@
-//! Checks additional groups against the ResourceQuotas of their namespace.
+//! Checks whether the ResourceQuotas of a namespace allow more groups to be created.
 
 use serde_json::Value;
 
@@ -8,8 +8,8 @@ use super::verdict::{Capacity, MissingCapacity, UnknownReason};
 use crate::model::json::raw;
 use crate::model::numbers::count;
 
-/// The quota entries for objects that an additional group may or may not need. If one of these
-/// entries is nearly exhausted, the estimate is `Unknown`.
+/// The ResourceQuota entries that count objects which a new group needs only in some
+/// configurations. If one of them is nearly used up, the capacity estimate is `Unknown`.
 const OBJECT_COUNTS: [&str; 5] = [
     "services",
     "count/services",
@@ -18,8 +18,8 @@ const OBJECT_COUNTS: [&str; 5] = [
     "count/leaderworkersets.leaderworkerset.x-k8s.io",
 ];
 
-/// The most objects of one kind in [`OBJECT_COUNTS`] that an additional group needs: 2, in units of
-/// 10^-9.
+/// An upper bound on the objects of one kind in [`OBJECT_COUNTS`] that a new group needs. The value
+/// is 2, in units of 10^-9.
 const OBJECTS_PER_GROUP: i128 = 2_000_000_000;
 
 /// Returns whether the `quotas` allow all these `groups`.

@@ -21,12 +21,12 @@ pub enum Remedy {
     AddReadinessProbe,
     /// Add or replace the `overrides` annotation.
     Annotate {
-        /// The assumption about free capacity under which this value applies.
+        /// The assumption about free capacity under which this advice applies.
         when: CapacityCondition,
-        /// The changes that the value makes, apart from deadlines.
+        /// The changes that the new annotation makes, apart from adjusted deadlines.
         changes: Vec<PolicyChange>,
-        /// The new value, as YAML with one key per line. It includes the keys of the current
-        /// annotation.
+        /// The new value of the annotation, as YAML with one key per line. It includes the keys of
+        /// the current annotation.
         overrides: String,
     },
     /// Make a change in the spec. The `overrides` annotation cannot make this change, because the
@@ -41,7 +41,8 @@ pub enum Remedy {
         /// change is valid for every role.
         overrides: Option<String>,
     },
-    /// Use Hash identity or force deletion, so that the pods on a lost node can be replaced.
+    /// Set `groupIdentity: Hash` or `forceDeleteAfterSeconds`, so that the pods on a lost node can
+    /// be replaced.
     LeaveLostNodes,
     /// Keep the groups of a role on different nodes.
     SpreadGroups,
@@ -49,7 +50,7 @@ pub enum Remedy {
     AddGroup,
     /// Add a `preStop` hook that sleeps, and a grace period that covers it.
     AddPreStopHook {
-        /// The JSON patch of the set.
+        /// The JSON patch that adds the hook to the set.
         patch: Vec<Value>,
     },
 }
@@ -58,7 +59,8 @@ pub enum Remedy {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum CapacityCondition {
-    /// The annotation matches the estimated capacity, so it applies as is.
+    /// The advised annotation is right for the cluster as it is, so the user can apply it without
+    /// checking capacity.
     Now,
     /// The capacity could not be estimated. The annotation applies if the cluster has free
     /// capacity.
@@ -124,10 +126,11 @@ fn annotate(set: &Set<'_>, when: CapacityCondition, changes: &[PolicyChange]) ->
     })
 }
 
-/// Lists the changes to advise. `assumed` says whether unknown capacity counts as free.
+/// Lists the changes to advise. `assumed` says whether to assume free capacity where it could not
+/// be estimated.
 ///
-/// A set without policies gets every recommended setting that its free capacity allows. Any other
-/// set gets only the changes that prevent its bad outcomes.
+/// A set without a failure, disruption or capacity policy gets every recommended setting that its
+/// free capacity allows. Any other set gets only the changes that prevent its bad outcomes.
 fn needed_changes(
     set: &Set<'_>,
     capacities: &Capacities,
@@ -195,8 +198,9 @@ fn has_policy(unit: &Unit<'_>) -> bool {
         || spec.capacity_policy.is_some()
 }
 
-/// Lists the remedies other than policy changes, possibly with duplicates. `annotated` contains the
-/// changes that the annotation makes if unknown capacity counts as full.
+/// Lists the remedies other than policy changes, possibly with duplicates. `annotated` has the
+/// changes of the advised `overrides` annotation, assuming a full cluster if its capacity is
+/// unknown.
 fn beyond_policies(
     set: &Set<'_>,
     capacities: &Capacities,
@@ -237,8 +241,8 @@ fn beyond_policies(
             _ => {}
         }
     }
-    // `waitForReplacementSeconds` also starts a surge group for a group on a lost node. If it is
-    // already advised, lost nodes need no further remedy.
+    // With `waitForReplacementSeconds`, lws also starts an extra group to replace a group on a lost
+    // node. If that setting is already advised, lost nodes need no further remedy.
     let gets_surge_groups = annotated.contains(&PolicyChange::wait(set));
     for assumed in [true, false] {
         match outcomes.lost_node.given(assumed) {

@@ -12,9 +12,10 @@ use super::needs::devices_of;
 use super::set::{Set, Unit};
 use crate::model::json::{list_at, raw};
 
-/// The seconds for which the recommended hook sleeps. They should cover the longest request.
+/// The seconds for which the recommended `preStop` hook sleeps, to let the longest request finish.
 pub const SLEEP_SECONDS: i64 = 60;
-/// The recommended grace period in seconds, which leaves the engine time to exit after the sleep.
+/// The recommended grace period in seconds, which leaves the model server time to exit after the
+/// `preStop` sleep.
 const GRACE_SECONDS: i64 = SLEEP_SECONDS + 10;
 /// The grace period in seconds of a pod that sets none.
 const DEFAULT_GRACE_SECONDS: i64 = 30;
@@ -25,8 +26,8 @@ const DEFAULT_GRACE_SECONDS: i64 = 30;
 pub struct RunningRequests {
     /// Whether the pods that stop first in a group (usually the leaders) all have a `preStop` hook.
     pub has_pre_stop_hook: bool,
-    /// The shortest `terminationGracePeriodSeconds` of the pods that stop first. Requests that run
-    /// longer are cut off.
+    /// The shortest `terminationGracePeriodSeconds` among the pods that stop first in a group
+    /// (usually the leaders). Requests that run longer are cut off.
     pub grace_period_seconds: i64,
 }
 
@@ -91,8 +92,8 @@ struct StoppingPod<'a> {
 /// Lists the pods that stop first: the leaders, and also the workers with
 /// `podTerminationPolicy: Parallel`.
 ///
-/// If some roles use devices such as GPUs, skips the roles that use none. Those are assumed to be
-/// routers, which must not sleep.
+/// If some roles use devices such as GPUs, the other roles are assumed to be routers and are
+/// skipped. With a `preStop` sleep, a router would outlive its model servers and return errors.
 fn stopping_first<'a>(set: &'a Set<'_>) -> Vec<StoppingPod<'a>> {
     let has_engines = set.units.iter().any(has_devices);
     let mut pods = Vec::new();

@@ -209,13 +209,13 @@ impl<'a> Set<'a> {
     }
 
     /// Returns whether this is a LeaderWorkerSet under Kueue with `maxUnavailable: 0`. Its rollout
-    /// stalls, because the rollout needs surge groups and Kueue stops them too early.
+    /// stalls, because Kueue stops the extra groups of `maxSurge` too early.
     pub fn stalls_under_kueue(&self) -> bool {
         let stalls = |unit: &Unit<'_>| unit.is_queued && unit.limits.max_unavailable == 0;
         self.subject.kind == Kind::LeaderWorkerSet && self.units.iter().any(stalls)
     }
 
-    /// Returns the key and the value of the label that names the set on its pods.
+    /// Returns the key and value of the pod label that holds the set's name.
     pub fn name_label(&self) -> (&'static str, &'a str) {
         let name = name_of(self.subject.object);
         if self.subject.kind == Kind::DisaggregatedSet {
@@ -301,7 +301,8 @@ impl<'a> Unit<'a> {
         self.spec.group_topology().or(annotated)
     }
 
-    /// Returns `waitForReplacementSeconds`, or `None` if an eviction would not start a surge group.
+    /// Returns `waitForReplacementSeconds`, or `None` if an eviction would not first start a
+    /// replacement group.
     pub fn wait_seconds(&self) -> Option<i64> {
         let policy = self.spec.disruption_policy.as_ref()?;
         let seconds = i64::from(policy.wait_for_replacement_seconds?);
@@ -313,8 +314,8 @@ impl<'a> Unit<'a> {
         self.spec.leader_worker_template.recreates_groups() && !self.is_queued && !self.is_sub_role
     }
 
-    /// Returns whether a rollout needs a surge group for this role. That is the case if
-    /// `maxUnavailable` is 0, or is so high that all groups could stop at once.
+    /// Returns whether the role needs an extra group to keep serving during a rollout. That is the
+    /// case if `maxUnavailable` is 0, or is so high that all groups could stop at once.
     pub fn needs_added_group(&self) -> bool {
         self.limits.max_unavailable == 0 || self.replicas <= self.limits.max_unavailable
     }
@@ -331,8 +332,8 @@ impl<'a> Unit<'a> {
         })
     }
 
-    /// Returns the median time in seconds that the groups took to load the model. A group looks
-    /// slower than it was if its readiness probe failed and recovered later.
+    /// Returns the median time in seconds that the groups took to load the model. The time is
+    /// overestimated for a group that later became unready and recovered.
     pub fn load_seconds(&self) -> Option<i64> {
         if !self.has_probe() {
             return None;

@@ -38,10 +38,10 @@ impl Capacity {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum UnknownReason {
-    /// The nodes or the pods of the cluster were not listed.
+    /// The nodes or the pods of the cluster could not be listed.
     Cluster,
-    /// The ResourceQuotas could not be listed, or a quota that may or may not apply to the group is
-    /// exhausted.
+    /// The ResourceQuotas could not be listed, or the group would exceed a quota that may not apply
+    /// to it, such as a scoped quota.
     Quota,
     /// Placement depends on Kueue, a scheduling gate, gang scheduling or a custom scheduler.
     Scheduler,
@@ -54,7 +54,7 @@ pub enum UnknownReason {
     Volumes,
     /// The pods use host ports.
     HostPorts,
-    /// The pods need a toleration that admission may add.
+    /// The pods lack a toleration that they need, but admission may add it.
     Tolerations,
 }
 

@@ -1,8 +1,8 @@
 //! Deletes unused PodGroups.
 //!
 //! A PodGroup can reach the cache before the pods that reference it, so it is deleted only after it
-//! has been continuously unused for a grace period. A *superseded* PodGroup, which the provider
-//! knows that no pod will join, is deleted at once.
+//! has been continuously unused for a grace period. If the provider knows that no pod will join a
+//! PodGroup, the PodGroup is *superseded* and is deleted at once.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -47,8 +47,8 @@ impl LwsGangPlan {
             if has_uncached_leader(group) {
                 continue;
             }
-            // If the deletion skips the grace period, first confirm that the cached spec is
-            // current. A stale cache has had no time to catch up.
+            // If the deletion skips the grace period, first confirm that the cached LeaderWorkerSet
+            // is current. With a stale spec, a PodGroup that is still needed could be deleted.
             if remaining.is_some() {
                 self.needs_current_spec = true;
             }
@@ -60,12 +60,11 @@ impl LwsGangPlan {
 }
 
 /// Returns a predicate for whether a PodGroup may be used by a leader that is missing from the
-/// cache. The status of the leader StatefulSet or the owner of a worker StatefulSet reveals such a
-/// leader.
+/// cache. A leader is missing if the leader StatefulSet reports more pods than are cached, or if
+/// the owner of a worker StatefulSet is not cached.
 ///
-/// Without this check, a new manager with a stalled pod watch would delete the PodGroups that its
-/// predecessor created. No requeue is needed, because the watch event that updates the cache
-/// triggers a reconcile.
+/// Without this check, a new manager with a stalled pod watch would delete PodGroups that are in
+/// use. No requeue is needed, because the delayed watch event triggers a reconcile.
 fn uncached_leader_check(input: &LwsInput<'_>) -> impl Fn(&Meta) -> bool {
     let leaders: BTreeSet<_> = input.leaders.iter().map(|pod| &pod.meta.uid).collect();
     let reported = input.leader_sts.map_or(0, |sts| sts.status.replicas);

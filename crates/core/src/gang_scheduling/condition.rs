@@ -17,21 +17,22 @@ const CONDITION_TYPE: &str = "WorkloadSchedulingCreated";
 pub(crate) struct SchedulingStatus {
     /// An error found during planning.
     pub error: Option<SchedulingError>,
-    /// Whether some objects are left to a later reconcile.
+    /// Whether a later reconcile still has to create some Workload or PodGroup.
     pub is_unfinished: bool,
     /// The UIDs of unused PodGroups.
     pub unused: Vec<Uid>,
 }
 
-/// The result of the Workload and PodGroup writes that must precede the leader StatefulSet or
-/// Deployment.
+/// The result of writing the Workload and PodGroups, which must exist before the leader StatefulSet
+/// or Deployment is written.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Prerequisites {
     /// No Workload or PodGroup write failed, or was skipped because of a failure.
     Written,
     /// A Workload or PodGroup write was the first step to fail.
     Failed(SchedulingError),
-    /// An unrelated step failed first, and not all Workload and PodGroup writes succeeded.
+    /// The result is unknown, because an unrelated step failed before all Workload and PodGroup
+    /// writes had succeeded.
     Unknown,
 }
 

@@ -23,8 +23,8 @@ pub(crate) struct LwsInput<'a> {
     pub leader_sts: Option<&'a StatefulSet>,
     /// The StatefulSets that are labeled with the LeaderWorkerSet's name, by name.
     pub stateful_sets: &'a BTreeMap<Arc<str>, Arc<StatefulSet>>,
-    /// The annotations of the existing leader template, or of a leader that was restored from a
-    /// backup.
+    /// The annotations of the existing leader pod template, or of a leader restored from a backup.
+    /// They name the Workload in use.
     pub leader_annotations: Option<&'a CompactMap>,
     /// The desired state of the leader StatefulSet, or `None` with `groupIdentity: Hash`.
     pub ordinals: Option<Ordinals<'a>>,
@@ -37,7 +37,7 @@ pub(crate) struct Ordinals<'a> {
     pub partition: u32,
     /// The revision label of leaders at or above the partition.
     pub revision: &'a str,
-    /// The revision label of missing leaders below the partition.
+    /// The revision label for a leader below the partition that has yet to be created.
     pub previous_revision: &'a str,
     /// Returns the spec for a revision label, or `None` if the current spec applies.
     pub spec_at: &'a dyn Fn(&str) -> Result<Option<LeaderWorkerSetSpec>, SchedulingError>,
@@ -59,10 +59,11 @@ impl LwsInput<'_> {
 /// Whether the leader StatefulSet or Deployment may be written.
 #[derive(Default)]
 pub(crate) enum GangReadiness {
-    /// The leader workload may be written, with these PodGroup annotations in its pod template.
+    /// The leader StatefulSet or Deployment may be written, with these PodGroup annotations in its
+    /// pod template.
     Ready(Option<PodGroupRef>),
-    /// The leader workload must not be written yet, because its pods would not be scheduled as a
-    /// gang.
+    /// The leader StatefulSet or Deployment must not be written yet, because its pods would not be
+    /// scheduled as a gang.
     #[default]
     Blocked,
 }

@@ -21,9 +21,11 @@ pub(crate) enum Provider {
 }
 
 impl Provider {
-    /// Plans the objects that must exist before the leader StatefulSet or Deployment is written.
+    /// Plans the Workload and PodGroups that must exist before the leader StatefulSet or Deployment
+    /// is written.
     ///
-    /// An error that affects only individual groups is reported, but does not block that write.
+    /// An error that affects only individual groups is reported, but does not block the StatefulSet
+    /// or Deployment.
     pub fn plan_lws(self, input: &LwsInput<'_>, scheduling: &Scheduling) -> LwsGangPlan {
         let mut out = LwsGangPlan::default();
         let result = match self {
@@ -47,8 +49,8 @@ impl Provider {
             (Self::Native, Some(scheduling)) => native::plan_group(input, scheduling, &mut out),
             (Self::Volcano, _) => volcano::plan_group(input, &mut out),
         };
-        // Report an error as a warning event. For a routine wait, a provider instead sets `blocked`
-        // and returns `Ok`.
+        // Report an error as a warning event. Routine waits cause no event, because the provider
+        // sets `blocked` for them and returns `Ok`.
         if let Err(error) = result {
             out.event = Some(input.warning(error.reason, error.message.clone()));
             out.blocked = Some(error);

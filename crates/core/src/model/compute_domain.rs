@@ -18,8 +18,8 @@ use super::{CompactMap, Ds, Lws, Meta};
 /// How many characters are kept when a ComputeDomain's name is too long. A dash and a digest
 /// replace the rest.
 const KEPT_LENGTH: usize = 52;
-/// The length of two parts of a ComputeDomain's name: the digest of the set's UID, and the random
-/// suffix for one group.
+/// The number of characters in the UID digest and in the random suffix, which are both parts of a
+/// ComputeDomain's name.
 const TOKEN_LENGTH: usize = 5;
 
 /// A cached ComputeDomain of `resource.nvidia.com/v1beta1`, or *domain* for short. The pods in a
@@ -51,9 +51,9 @@ impl ComputeDomain {
 
     /// Returns whether the ComputeDomain belongs to the set with this name and UID.
     ///
-    /// A set that is restored from a backup, or recreated after `--cascade=orphan`, has a new UID.
-    /// Its adopted pod templates still name the old domains. So a domain also belongs to the set if
-    /// its name derives from the set's name and the UID in its owner label.
+    /// A set that is restored from a backup, or recreated after `--cascade=orphan`, has a new UID
+    /// but still uses its old ComputeDomains. So a domain with another UID in its owner label also
+    /// counts, if its name was built from that UID and this set's name.
     pub fn belongs_to(&self, set: &str, uid: &str) -> bool {
         let owner = self.meta.label(label::COMPUTE_DOMAIN_OWNER);
         let prefix = Self::prefix(set, owner);

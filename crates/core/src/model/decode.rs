@@ -28,24 +28,28 @@ use serde_path_to_error::Segment;
 
 use crate::model::unsupported::Unsupported;
 
-/// The limit on the [estimated](lws_api::json_size::JsonSize) memory of a decoded object. The
-/// admission webhook has a lower limit, so an admitted set and its children never lose fields.
+/// The limit on the [estimated](lws_api::json_size::JsonSize) memory of a decoded object. Larger
+/// objects lose fields. That never happens to a set that the webhook admitted, or to the
+/// LeaderWorkerSets created from it, because the webhook's limit is lower.
 const MAX_OBJECT_BYTES: usize = 16 << 20;
-/// The depth at which an object is truncated if serde_json rejects it. Real objects need about 20
-/// levels.
+/// If `serde_json` cannot parse an object, values that are nested deeper than this are dropped.
+/// Real objects need about 20 levels.
 const MAX_DEPTH: usize = 32;
-/// How many invalid values are dropped one by one. Each costs another decoding attempt, so later
-/// attempts drop a whole second-level field, such as `status.conditions`.
+/// How many invalid values of an object are dropped one by one. Each requires decoding the object
+/// again. So beyond this limit, a whole second-level field is dropped at once, such as
+/// `status.conditions`.
 const PRECISE_ATTEMPTS: usize = 8;
-/// The limit on decoding attempts. It exceeds the number of second-level fields of any kind.
+/// The maximum number of attempts to decode one object. It is high enough to drop every
+/// second-level field, such as `status.conditions`, one per attempt.
 const MAX_ATTEMPTS: usize = 128;
 /// The maximum length of an error message, which can quote an arbitrarily long value.
 const MAX_ERROR_LEN: usize = 256;
-/// If a map key has this prefix, `serde_json` parses its string value as JSON, with a fresh
-/// recursion limit. Nesting those strings would overflow the stack, so the keys are dropped.
+/// Map keys with this prefix are dropped. `serde_json` would parse the string value of such a key
+/// as JSON, with a fresh recursion limit, so nested strings could overflow the stack.
 const RESERVED_KEY: &str = "$serde_json::";
 
-/// An object without the values that `K` cannot represent. Use it as `Api<Lenient<K>>`.
+/// An object of type `K` whose decoding drops invalid values instead of failing. Use it as
+/// `Api<Lenient<K>>`.
 ///
 /// `Lenient<K, Unsupported>` also finds the unknown fields in the spec of a custom resource.
 #[derive(Clone, Debug)]
@@ -198,8 +202,8 @@ fn parse_object(json: &str, errors: &mut DecodeErrors) -> serde_json::Result<Val
 /// Decodes `json` without loss. Returns `None` if decoding fails, or if `json` may contain a key
 /// that starts with [`RESERVED_KEY`].
 fn decode_exactly<K: DeserializeOwned>(json: &str) -> Option<K> {
-    // A Unicode escape could hide `RESERVED_KEY` from the search. So allow only the escapes that Go
-    // writes for `&`, `<` and `>`.
+    // Give up if a Unicode escape could spell a part of `RESERVED_KEY`, because a text search would
+    // miss it. The escapes that Go writes for `&`, `<` and `>` are harmless.
     let mut escapes = json
         .split('\\')
         .skip(1)

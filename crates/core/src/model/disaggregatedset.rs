@@ -19,9 +19,9 @@ pub struct Ds {
     /// The spec. It may have bypassed defaulting and validation, so read it through its accessors.
     /// The set's `auto-compute-domain` annotation is copied to each role that has not opted out.
     pub spec: DisaggregatedSetSpec,
-    /// Status as last written.
+    /// The status that is stored in the API server.
     pub status: DisaggregatedSetStatus,
-    /// The parts of the stored spec that decoding dropped.
+    /// The parts of the stored spec that this version of lws cannot decode, such as unknown fields.
     pub unsupported: Unsupported,
 }
 
@@ -76,9 +76,9 @@ pub struct RoleScaler {
     pub meta: Meta,
     /// The desired number of groups.
     pub replicas: i32,
-    /// Status as last written.
+    /// The status that is stored in the API server.
     pub status: DisaggregatedSetRoleScalerStatus,
-    /// The parts of the stored spec that decoding dropped.
+    /// The parts of the stored spec that this version of lws cannot decode, such as unknown fields.
     pub unsupported: Unsupported,
 }
 

@@ -21,8 +21,8 @@ pub struct Pdb {
     pub meta: Meta,
     /// The spec. An oversized selector is dropped, so that the budget matches no pod.
     pub spec: Packed<PodDisruptionBudgetSpec>,
-    /// `status.disruptionsAllowed`. Only the webhooks may read this, because a change of the status
-    /// triggers no reconcile.
+    /// `status.disruptionsAllowed`. Only the webhooks may read this. A change of it triggers no
+    /// reconcile, so a controller would not notice when its decision became outdated.
     pub allowed: Option<i32>,
 }
 
@@ -143,8 +143,8 @@ impl MemberLabels {
         }
     }
 
-    /// Looks up a label that a new leader will have, or a new worker with index 1 if `is_leader` is
-    /// false.
+    /// Returns the value that the label `key` will have on a newly created pod: a leader if
+    /// `is_leader`, or else the worker with index 1.
     pub fn of_new_pod(&self, is_leader: bool, key: &str) -> Option<&str> {
         let labels = if is_leader {
             &self.leader

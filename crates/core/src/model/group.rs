@@ -68,7 +68,8 @@ impl<'a> GroupView<'a> {
         }
     }
 
-    /// Creates a view without a worker StatefulSet, for the predicates that do not read it.
+    /// Creates a view of the group from its leader alone. Use it only with methods that do not read
+    /// the worker StatefulSet.
     pub fn of_leader(leader: &'a Pod) -> Self {
         Self::new(leader, None)
     }
@@ -111,9 +112,9 @@ impl<'a> GroupView<'a> {
     /// Returns whether every pod of the group exists and can serve requests. The workers are those
     /// `pods` that [have a worker's name](Self::has_worker_name).
     ///
-    /// The result sets the `group-ready` readiness gate, so it must not depend on the `Ready`
-    /// condition of a pod with that gate. Owner references are ignored, because the owner of a
-    /// serving pod may be uncached or awaiting adoption.
+    /// lws sets the `group-ready` readiness gate from this result. To avoid a cycle, the result
+    /// ignores the `Ready` condition of pods with that gate. It also ignores owner references,
+    /// because a pod can serve while its owner is not yet cached or adopted.
     pub fn can_serve(
         self,
         pods: &[Arc<Pod>],
@@ -121,8 +122,8 @@ impl<'a> GroupView<'a> {
         is_on_lost_node: impl Fn(&Pod) -> bool,
     ) -> bool {
         let workers = pods.iter().filter(|pod| self.has_worker_name(pod));
-        // When a node becomes unreachable, `ContainersReady` stays True, so the node has to be
-        // checked too.
+        // Check the node too, because a pod's `ContainersReady` stays True when its node becomes
+        // unreachable.
         let is_leaving = |pod: &Pod| pod.meta.is_terminating() || is_on_lost_node(pod);
         self.last_worker_ordinal() == Some(count(workers))
             && self.first_unready_member(pods, ignored).is_none()
@@ -169,17 +170,19 @@ impl<'a> GroupView<'a> {
         }
         let unready = Self::longest_unready(members.iter().copied(), ignored)?;
         let bound_at = members.iter().filter_map(|pod| pod.bound_at()).max()?;
-        // The group may have been ready earlier, before the deadline was configured or while the
-        // controller was down. In that case, count from when it became unready.
+        // If the containers became unready after the pods were bound, count from that later time.
+        // The group may have been ready without lws recording it, for example while the controller
+        // was down.
         let reported = unready.conditions.containers_unready_since();
         Some(reported.map_or(bound_at, |since| since.max(bound_at)))
     }
 
     /// Returns the time since which the group has had an unready container that is not `ignored`.
     ///
-    /// Kubernetes records only since when any container of a pod has been unready. That may be an
-    /// ignored container that has been down for hours. So if containers are ignored, the controller
-    /// stores its own time in an [`UnreadyRecord`]. Until that is stored, the result is `now`.
+    /// A pod's `ContainersReady` condition covers all containers, so its time may come from an
+    /// ignored container that has been down for hours. If any container is ignored, the result is
+    /// therefore no earlier than the time in the leader's [`UnreadyRecord`], or `now` if there is
+    /// no record yet.
     pub fn unready_since<'p>(
         self,
         members: impl Iterator<Item = &'p Pod>,
@@ -198,9 +201,9 @@ impl<'a> GroupView<'a> {
     /// Returns whether the group has all its pods, and all are ready. `workers` are the pods that
     /// its StatefulSet [owns](Self::owns_worker).
     ///
-    /// A DisaggregatedSet deletes old groups once this is true of new ones. So unlike
-    /// [`is_ready`](Self::is_ready), this is false if someone has scaled the worker StatefulSet
-    /// away from the group's size.
+    /// Unlike [`is_ready`](Self::is_ready), this is false if someone has scaled the worker
+    /// StatefulSet to the wrong size. Otherwise a DisaggregatedSet could delete an old group while
+    /// the new group lacks pods.
     pub fn are_all_pods_ready(self, workers: &[Arc<Pod>], ignored: &IgnoredContainers) -> bool {
         let runs_exactly_these = |sts: &StatefulSet| {
             usize::try_from(sts.replicas) == Ok(workers.len()) && sts.has_one_revision()
@@ -234,8 +237,8 @@ impl<'a> GroupView<'a> {
         if !self.has_all_workers(workers) {
             return None;
         }
-        // Skip a worker in which only ignored containers are unready. It counts as ready, but has
-        // no transition time for that.
+        // Skip a worker in which only ignored containers are unready. It counts as ready, but its
+        // `Ready` condition is False and so does not show since when.
         let pods = self
             .pods(workers)
             .filter(|pod| pod.ready || !ignored.is_ready(pod));
@@ -302,9 +305,9 @@ impl GroupView<'_> {
         !self.leader.meta.is_terminating() && !self.leader.is_terminal()
     }
 
-    /// Returns whether the group is serving, and none of its pods is about to be removed. An edit
-    /// of the worker StatefulSet that Kubernetes has not yet observed could remove a pod, so it
-    /// makes this false.
+    /// Returns whether the group is serving, and none of its pods is about to be removed. Returns
+    /// `false` until Kubernetes has observed the latest edit of the worker StatefulSet, because the
+    /// edit may remove a pod.
     pub fn is_stable(self, workers: &[Arc<Pod>]) -> bool {
         self.health_with(workers, true).is_serving()
             && self.has_required_sts(StatefulSet::is_observed)

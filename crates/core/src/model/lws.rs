@@ -12,11 +12,12 @@ use crate::model::unsupported::Unsupported;
 
 /// The condition that is true while a pod or another object of a set cannot be created or updated.
 pub const REPLICA_FAILURE: &str = "ReplicaFailure";
-/// The condition that is true while a ResourceQuota rejects a pod or another object of a set.
-/// [`REPLICA_FAILURE`] is then true too, but its transition time may be from an earlier failure.
+/// The condition that is true while a ResourceQuota rejects a pod or another object of a set. Its
+/// transition time shows when the rejections began. That of [`REPLICA_FAILURE`] does not, because
+/// another failure may have come first.
 pub const QUOTA_EXCEEDED: &str = "QuotaExceeded";
-/// The condition that is present while an eviction waits for a surge group (an extra group that
-/// replaces the evicted one), and until the set is back at its size.
+/// The condition that is present while the set runs a surge group (one beyond `spec.replicas`) to
+/// replace a group that is being evicted. It is removed once the set is back at `spec.replicas`.
 pub const SURGE_EVICTION: &str = "SurgeEviction";
 /// The reason of the `ReplicaFailure` condition while a pod's [ResourceClaim is not being
 /// created](super::Pod::lacks_claim). Kubernetes does not report why. lws assumes an exceeded
@@ -27,14 +28,15 @@ pub const CLAIM_MISSING: &str = "ClaimMissing";
 #[derive(Clone, Debug, PartialEq)]
 pub struct Lws {
     /// Metadata with all labels and annotations, because StatefulSets and Deployments inherit them.
-    /// If upstream v0.9 created this set for a DisaggregatedSet, a label for slice 0 is added here.
+    /// A DisaggregatedSet's LeaderWorkerSet from upstream v0.9 has no slice label, so decoding adds
+    /// one for slice 0.
     pub meta: Meta,
     /// The spec. It may have bypassed defaulting and validation, so read it through its accessors.
     /// The exclusive-topology annotations are already merged into `placementPolicy`.
     pub spec: LeaderWorkerSetSpec,
-    /// Status as last written.
+    /// The status that is stored in the API server.
     pub status: LeaderWorkerSetStatus,
-    /// The parts of the stored spec that decoding dropped.
+    /// The parts of the stored spec that this version of lws cannot decode, such as unknown fields.
     pub unsupported: Unsupported,
 }
 
@@ -89,14 +91,14 @@ impl Lws {
         Some(self.failure_of(revision)?.time.as_ref()?.0)
     }
 
-    /// Returns the time since which this set's groups have been failing to start. Use it only for
-    /// the child of a DisaggregatedSet, which has a single revision.
+    /// Returns the time since which this set's groups have been failing to start. Use it only if a
+    /// DisaggregatedSet owns this set, because it assumes a single revision.
     pub fn role_failing_since(&self) -> Option<Timestamp> {
         self.failing_since(&self.status.failing_revisions.first()?.revision)
     }
 
-    /// Returns whether any group of this set has ever been available. Use it only for the child of
-    /// a DisaggregatedSet, which has a single revision.
+    /// Returns whether any group of this set has ever been available. Use it only if a
+    /// DisaggregatedSet owns this set, because it assumes a single revision.
     pub fn was_role_ever_available(&self) -> bool {
         !self.status.ever_available_revisions.is_empty()
     }
@@ -143,8 +145,8 @@ impl Lws {
             .min()
     }
 
-    /// Returns whether the set has the `SurgeEviction` condition. It is present while the set runs
-    /// an extra group to replace a group that is being evicted.
+    /// Returns whether the set has the `SurgeEviction` condition: it runs a group beyond
+    /// `spec.replicas`, to replace a group that is being evicted.
     pub fn has_surge_eviction(&self) -> bool {
         let mut conditions = self.status.conditions.iter();
         conditions.any(|it| it.type_ == SURGE_EVICTION)
@@ -175,8 +177,8 @@ impl From<LeaderWorkerSet> for Lws {
     }
 }
 
-/// Adds the label for slice 0 to a DisaggregatedSet's child that [was created before slices
-/// existed](Lws::predates_slices), as upstream v0.10 does. The pod templates are not labeled,
+/// Labels a DisaggregatedSet's LeaderWorkerSet as slice 0 if it [was created before slices
+/// existed](Lws::predates_slices). Upstream v0.10 does the same. The pod templates are not labeled,
 /// because that would restart the pods.
 // Test: `children_without_slices_are_adopted_as_slice_0`.
 fn default_slice(metadata: &mut ObjectMeta) {
@@ -196,9 +198,9 @@ fn is_named_without_slice<'a>(name: &str, label: impl Fn(&str) -> Option<&'a str
     }
 }
 
-/// Limits the number of `volumeClaimTemplates` that are cached for a terminating set. The webhook
-/// allows any update of a terminating set, and an incomplete template can take 20 times its size in
-/// memory.
+/// Limits the number of `volumeClaimTemplates` that are cached for a terminating set, to bound
+/// memory. The webhook does not validate updates of a terminating set, and a decoded template can
+/// be 20 times as large as its JSON.
 pub(super) fn limit_claim_templates(spec: &mut LeaderWorkerSetSpec) {
     /// Roughly the largest number of volumes that a node can attach.
     const MAX_TEMPLATES: usize = 128;

@@ -80,13 +80,13 @@ impl fmt::Display for ObjectKey {
 /// The owner reference with `controller: true`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ControllerRef {
-    /// `apiVersion` of the controller.
+    /// The `apiVersion` of the owner.
     pub api_version: Cow<'static, str>,
-    /// Kind of the controller.
+    /// The kind of the owner.
     pub kind: Cow<'static, str>,
-    /// Name of the controller.
+    /// The name of the owner.
     pub name: Arc<str>,
-    /// UID of the controller, which determines ownership.
+    /// The UID of the owner. It tells the owner from an earlier object of the same name.
     pub uid: Uid,
 }
 
@@ -145,8 +145,9 @@ impl Meta {
         Self::with_keys(meta, is_cached_key)
     }
 
-    /// Converts the metadata of a DisaggregatedSet, and also keeps its Volcano annotations, which
-    /// apply to its roles. Other kinds drop those annotations, because Volcano adds them to pods.
+    /// Like [`Self::filtered`], but also keeps the Volcano annotations of a DisaggregatedSet, which
+    /// apply to its roles. The cache drops these annotations from other kinds, because Volcano also
+    /// adds them to pods.
     pub(super) fn filtered_for_ds(meta: &ObjectMeta) -> Self {
         Self::with_keys(meta, |key| {
             is_cached_key(key)
@@ -195,11 +196,12 @@ impl Meta {
         self.deletion_timestamp.is_some()
     }
 
-    /// Returns whether the object is being deleted with `--cascade=orphan`.
+    /// Returns whether the object is being deleted with `--cascade=orphan`, so that its dependents
+    /// must be kept.
     ///
-    /// The garbage collector first removes the dependents' owner references, and then this
-    /// finalizer. The object can outlive the finalizer while a cached dependent still shows its
-    /// owner. So a deletion of a dependent also needs a resourceVersion precondition.
+    /// A false result does not prove that a dependent may be deleted. The `orphan` finalizer may
+    /// already be gone while the cached dependent still shows its removed owner reference. So
+    /// delete dependents with a resourceVersion precondition.
     pub fn orphans_dependents(&self) -> bool {
         self.has_finalizer("orphan")
     }

@@ -108,8 +108,8 @@ impl From<wire::WireNode> for Node {
                 annotations: CompactMap::default(),
                 ..Meta::all(&node.metadata.object_meta)
             },
-            // If the transition time is missing, use `Timestamp::MAX`, so that no timeout for an
-            // unready node expires.
+            // If an unready node has no transition time, use `Timestamp::MAX`, so that it never
+            // counts as having been unready for too long.
             state: match ready.map(|c| c.status.as_str()) {
                 None | Some("True") => NodeState::Ready(since.unwrap_or_default()),
                 Some("Unknown") => NodeState::Unreachable(since.unwrap_or(Timestamp::MAX)),

@@ -66,7 +66,7 @@ pub struct Restart {
     pub exit_code: Option<i32>,
     /// `lastState.terminated.reason`, such as `OOMKilled`.
     pub reason: Box<str>,
-    /// The end of `lastState.terminated.message`.
+    /// The last characters of `lastState.terminated.message`.
     pub message: Box<str>,
     /// `lastState.terminated.finishedAt`, from the node's clock.
     pub finished: Option<jiff::Timestamp>,
@@ -147,8 +147,8 @@ pub struct Pod {
     /// `status.reason`, or the reason for which the cluster or Kueue removes the pod. Empty if
     /// there is none.
     pub reason: Box<str>,
-    /// The start of `status.message`, in which the kubelet says why the pod failed. Empty unless
-    /// the phase is `Failed`.
+    /// The first characters of `status.message`, in which the kubelet says why the pod failed.
+    /// Empty unless the phase is `Failed`.
     pub failure_message: Box<str>,
     /// Whether the kubelet refused to run the pod, for example with the reason
     /// `UnexpectedAdmissionError` or `OutOfcpu`. After a restart, a kubelet can also reject a pod
@@ -177,7 +177,8 @@ impl Pod {
         self.meta.label(label::WORKER_INDEX) == "0"
     }
 
-    /// Returns the group size at the pod's creation, which may differ from the current spec.
+    /// Returns the number of pods in this pod's group, as of the pod's creation. The size in the
+    /// current spec may differ.
     pub fn group_size(&self) -> Option<u32> {
         state::group_size(&self.meta)
     }
@@ -247,8 +248,8 @@ impl Pod {
         !self.node.is_empty()
     }
 
-    /// Returns when the pod was bound to its node. A pod that is created with `nodeName` bypasses
-    /// the scheduler, so its creation time is returned.
+    /// Returns the time at which the pod was bound to its node. A pod that is created with
+    /// `nodeName` bypasses the scheduler, so its creation time is returned.
     pub(crate) fn bound_at(&self) -> Option<jiff::Timestamp> {
         let scheduled = self.conditions.scheduled_at();
         scheduled.or(self.meta.creation_timestamp)
@@ -293,9 +294,9 @@ impl Pod {
             && self.is_leader()
     }
 
-    /// Returns whether the pod should run, but its status shows a [`Cause`](super::Cause) of
-    /// unreadiness other than a lack of nodes. Examples are a missing image and the scheduling gate
-    /// of another program.
+    /// Returns whether the pod's status shows a [problem](super::Cause) that keeps it from running,
+    /// such as a missing image or another program's scheduling gate. A lack of nodes does not
+    /// count.
     pub fn is_blocked(&self) -> bool {
         let has_cause = self.has_foreign_gate()
             || self.awaited_claim.is_some()
@@ -343,9 +344,9 @@ impl Pod {
     /// Returns the earliest time at which an eviction or preemption may have stopped a container of
     /// the pod.
     ///
-    /// The kubelet adds `DisruptionTarget` only after the containers have exited, so for its
-    /// disruptions the grace period is subtracted. Other components add the condition before they
-    /// delete the pod.
+    /// That is normally the time of the `DisruptionTarget` condition. But the kubelet adds the
+    /// condition only after the containers have exited. So if the kubelet stopped the pod, the
+    /// result is one grace period earlier.
     pub fn earliest_disruption(&self) -> Option<jiff::Timestamp> {
         let reported = self.conditions.disrupted_at()?;
         if !matches!(
@@ -366,8 +367,8 @@ impl Pod {
     /// Returns whether the pod [has exited](Self::has_exited), but another program's finalizer
     /// still holds the object.
     ///
-    /// lws must not wait for this pod to disappear, because the other program may be waiting too.
-    /// For example, a batch scheduler holds each pod of a job until all of them have ended.
+    /// Waiting for this pod to disappear could deadlock. For example, a batch scheduler keeps its
+    /// finalizer on each pod of a job until all of them have ended.
     pub fn is_held_by_finalizer(&self) -> bool {
         self.has_exited() && self.foreign_finalizer().is_some()
     }
@@ -395,7 +396,8 @@ impl Pod {
         jiff::SignedDuration::from_secs(self.grace_period_seconds.into())
     }
 
-    /// Returns when the pod was deleted, assuming that it has the grace period of its spec.
+    /// Returns the time at which the pod's deletion was requested: `deletionTimestamp` minus the
+    /// grace period in the pod's spec.
     pub fn deleted_at(&self) -> Option<jiff::Timestamp> {
         let deadline = self.meta.deletion_timestamp?;
         Some(
@@ -405,7 +407,8 @@ impl Pod {
         )
     }
 
-    /// Returns when a terminating pod becomes *overdue*: one minute after its grace period ends.
+    /// Returns the time at which a terminating pod becomes *overdue*: one minute after its grace
+    /// period ends.
     pub fn overdue_at(&self) -> Option<jiff::Timestamp> {
         let deadline = self.meta.deletion_timestamp?;
         deadline.checked_add(OVERDUE_AFTER).ok()
@@ -600,8 +603,8 @@ fn failure_message(status: &wire::PodStatus) -> Box<str> {
     }
 }
 
-/// Returns whether the kubelet refused to run the pod. A rejection can have any reason, so this
-/// excludes the known reasons of other failures.
+/// Returns whether the kubelet refused to run the pod. Rejections have no fixed list of reasons, so
+/// a failed pod counts as rejected unless its reason is known to mean something else.
 fn is_rejected(status: &wire::PodStatus) -> bool {
     if phase(status.phase.as_deref()) != Phase::Failed {
         return false;
@@ -609,7 +612,8 @@ fn is_rejected(status: &wire::PodStatus) -> bool {
     match status.reason.as_deref() {
         // A deleted pod fails without a reason when its containers exit. That is not a rejection.
         None | Some("") => false,
-        // These reasons apply only to a pod that the kubelet had admitted.
+        // These reasons are not rejections, because the kubelet gives them only to pods that it has
+        // admitted.
         Some("DeadlineExceeded" | "NodeLost" | "Preempting" | "Terminated") => false,
         // A node under pressure uses this reason both to evict running pods and to reject new ones.
         // A rejected pod has no container statuses.
@@ -633,8 +637,8 @@ fn restarts(spec: &wire::PodSpec, status: &wire::PodStatus) -> Box<[Restart]> {
     restarts
 }
 
-/// Returns whether an init container failed before the regular containers started. That is always
-/// true unless it is a sidecar.
+/// Returns whether the init container of `restart` failed before the regular containers started.
+/// Only a sidecar can fail later.
 fn precedes_containers(spec: &wire::PodSpec, status: &wire::PodStatus, restart: &Restart) -> bool {
     if !is_sidecar(spec, &restart.container) || phase(status.phase.as_deref()) == Phase::Pending {
         return true;

@@ -19,8 +19,8 @@ pub struct Revision {
     pub number: i64,
     /// `data`: a patch of the LeaderWorkerSet spec. It is not validated.
     pub data: Packed,
-    /// Whether `data` has `spec.leaderWorkerTemplate`. This is decoded once, because every
-    /// reconcile of a group needs it.
+    /// Whether `data` has `spec.leaderWorkerTemplate`. The answer is cached, so that each reconcile
+    /// of a group need not decode `data` for it.
     pub has_template: bool,
 }
 
@@ -74,11 +74,12 @@ pub fn is_rollback(
 }
 
 /// Returns whether a template was applied after an old revision [began to
-/// fail](super::Lws::is_failing), and so may fix the failure. An earlier template may have the same
-/// problem. The old revision may also recover, for example when its image registry is back.
+/// fail](super::Lws::is_failing), and so may be the user's fix. A template that was applied before
+/// the failure may have the same problem.
 ///
-/// The times do not show that the template works. So callers use the result only to decide which
-/// revision gets nodes first, and never to delete a ready old group.
+/// The template may still not work, and the old revision may recover, for example when its image
+/// registry is back. So callers use the result only to decide which revision gets nodes first, and
+/// never to delete a ready old group.
 pub fn was_applied_after_failure(
     applied: Option<Timestamp>,
     failing_since: Option<Timestamp>,

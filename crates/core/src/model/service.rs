@@ -11,7 +11,7 @@ use super::{CompactMap, Creator, Meta};
 pub struct Service {
     /// Metadata, with only the labels and annotations that the controllers read.
     pub meta: Meta,
-    /// Whether `spec.clusterIP` is `None`.
+    /// Whether the Service is headless (`clusterIP: None`).
     pub is_headless: bool,
     /// The labels of the pods that get DNS names (`spec.selector`), empty if absent.
     pub selector: CompactMap,

@@ -17,64 +17,64 @@
 //! - Annotations are named without their prefix.
 //! - A reader with a module path is defined in a higher layer.
 //!
-//! | Object | Annotation or field | Type or reader | Writer | Read by | If missing or invalid |
+//! | Object | Annotation or field | Type or reader | Writer | Read by | What lws does if the value is missing or invalid |
 //! |---|---|---|---|---|---|
-//! | Pod | `size` | [`group_size`] | LWS, group | all, webhook, plugin | The size is unknown; DS reports an error |
-//! | Pod | `group-identity` | [`has_hash_identity`] | LWS, group | group, LWS, webhook | `Ordinal` |
-//! | Pod | `workload-aware-scheduling` | [`scheduling_level`] | LWS, group | group, LWS, webhook | Missing: the pod is in no native gang. Invalid: the webhook denies the pod |
-//! | Pod | `workload-name` | [`workload_name`] | LWS, group, webhook | group, LWS, webhook | The webhook uses the name of the LeaderWorkerSet |
-//! | Pod | `group-name` | [`Pod::volcano_group`](super::Pod::volcano_group) | webhook | group, LWS | The pod is in no Volcano gang |
-//! | Pod | `exclusive-topology` | [`exclusive_topology`] | LWS, group | group, LWS, webhook, plugin | The group may share a topology domain |
-//! | Pod | `subgroup-exclusive-topology` | [`subgroup_topology`] | LWS, group | group, LWS, webhook | The subgroup may share a topology domain |
-//! | Pod | `subgroup-size` | [`has_subgroups`] | LWS, group | webhook | Missing: no subgroups. Invalid: the webhook denies a pod that needs the size |
-//! | Pod | `subgroup-policy-type` | [`is_leader_excluded`] | LWS, group | webhook | The leader is in subgroup 0 |
-//! | Pod | `ignored-restarts` | [`IgnoredRestarts`] | group | group | No restart was ignored |
-//! | Worker | `leader-name` | [`leader_name`] | group | group, LWS, webhook, plugin | The name is derived from the pod's |
-//! | Worker | `leader-address` | [`leader_address`] | group | LWS, webhook | The webhook derives the address, or denies a Hash worker |
-//! | Worker | `leader-requests-tpus` | [`leader_requests_tpus`] | group | webhook | The leader is not a TPU host |
-//! | Leader | `subdomainPolicy` | [`has_own_service`] | LWS | LWS, webhook | The group uses the shared Service |
-//! | Leader | `pod-termination-policy` | [`has_parallel_termination`] | LWS | group, LWS | The set's spec decides |
-//! | Leader | `worker-uids`, `worker-uids-leader` | [`WorkerRecord`] | group | group | The current workers are recorded |
-//! | Leader | `group-was-ready` | [`was_ready`] | group | group, webhook | The startup deadline applies, a failure counts as a failed start, and an unready group is evicted at once |
-//! | Leader | `group-unready` | [`UnreadyRecord`] | group | group, LWS | With ignored containers, the unready deadline starts again |
-//! | Leader | `group-failure` | `plan::RecordedFailure` | group | group, webhook | The failure is detected again |
-//! | Leader | `group-recreate-pending` | [`is_recreate_pending`] | group | group, plugin | No backoff is running |
-//! | Leader | `group-restart-budget-exhausted` | [`is_exhausted`] | group | all, plugin | The group is not exhausted |
-//! | Leader | `eviction-requested` | [`eviction_requested_at`] | webhook | LWS, DS, webhook | The next eviction starts to wait |
-//! | Leader | `recover` | [`is_recovery_requested`] | user, plugin | group | The group stays exhausted |
-//! | Leader | `pod-deletion-cost` | `plan::scheduling_gate` | webhook, LWS, DS | LWS, DS | There is no cost to remove |
-//! | Leader | `original-deletion-cost` | `disaggregatedset::sub_roles::saved_cost` | DS | DS | There is no cost to restore |
-//! | Leader workload | `replicas` | [`applied_replicas`] | LWS | LWS | The previous count is unknown |
-//! | Leader workload | `rollout-baseline-replicas` | [`rollout_baseline`] | LWS | LWS | No rollout has recorded one |
-//! | Leader workload | `surge-eviction-replicas` | [`surge_eviction_replicas`] | LWS | LWS, DS, webhook | The set has no surge group for an eviction |
-//! | Leader workload | `rollout-stalled` | [`is_rollout_stalled`] | LWS | LWS | Only an unavailable new group stops a rollout after its deadline |
-//! | Leader Deployment | `rollout-unready-limit` | [`unready_limit`] | LWS | LWS | The ReplicaSets keep their sizes |
-//! | Leader workload | `template-restored` | [`restored_generation`] | LWS | LWS, webhook | The template was never restored |
-//! | Leader workload, worker StatefulSet | `create-retry` | [`encode_create_retry`] | LWS | LWS | The next retry is due |
-//! | Pod | `compute-domain-prefix`, `compute-domain-name` | [`compute_domain`] | LWS, webhook, group | LWS, group, webhook, plugin | The group has no ComputeDomain of its own |
-//! | DisaggregatedSet | `compute-domain-requested` | [`compute_domain::is_requested`] | webhook | DS | Slices get ComputeDomains with the next new revision |
-//! | ControllerRevision | `placement-recorded` | [`records_placement`] | LWS | LWS, group | The data may omit the placement |
-//! | ControllerRevision | `change-cause` | [`Revision::change_cause`](super::Revision::change_cause) | LWS, DS | LWS, DS, plugin | The change has no description |
-//! | Claim | `delete-when-scaled` | [`is_deleted_when_scaled`] | LWS | LWS, DS | A scale-down keeps the claim |
-//! | Claim | `template-labeled` | [`is_template_labeled`] | LWS | LWS | The claim gets the labels of its template |
-//! | LeaderWorkerSet | `group-restart-counts` | [`RestartCounts`] | group, LWS | group, LWS, plugin | Missing: no restarts. Invalid: an error, and no group is recreated under a limit or backoff |
-//! | LeaderWorkerSet | `group-restart-charged-leaders` | [`RestartCounts`] | group, LWS | group | One restart may be counted twice |
-//! | LeaderWorkerSet | `paused` | [`is_lws_paused`] | user, plugin | LWS, plugin | The rollout is not paused |
-//! | LeaderWorkerSet | `status.unreplacedGroups` | `leaderworkerset::hash::replacement` | LWS | LWS | Each terminating group blocks a leader |
-//! | LeaderWorkerSet | `status.everAvailableRevisions` | `Lws::was_ever_available` | LWS | LWS, group | Until a group is available, node failures affect only the revision that had them |
-//! | LeaderWorkerSet | `status.failingRevisions` | `Lws::is_failing` | LWS | all, webhook | No revision is failing until its groups fail again |
-//! | LeaderWorkerSet | `status.recentFailures` | `state::recent_failures` | LWS | LWS, group, plugin | The list starts empty |
-//! | LeaderWorkerSet | `status.reclaims` | [`reclaims`] | capacity | capacity, LWS, group, plugin | No group is deleted to reclaim its capacity, and no replacement stays gated for that |
-//! | Child, ControllerRevision | `content-hash` | [`content_hash`] | DS | DS | A child's revision label is its hash |
-//! | Child | `initial-replicas` | [`initial_replicas`] | DS | DS, LWS | DS uses `spec.replicas`; a scale-down deletes no claim |
-//! | Child | `original-created` | [`original_created`] | DS | DS | The child's own creation time counts |
-//! | Child | `subrole-replicas`, `initial-subrole-replicas`, `subrole-plan`, `subrole-scale-plan` | `disaggregatedset::sub_roles` | DS | DS | Missing: no sub-roles or no plan. Invalid: an error |
-//! | DisaggregatedSet | `max-unavailable` | [`max_unavailable`] | DS | DS | A removed role has the default limits |
-//! | DisaggregatedSet | `paused` | [`is_ds_paused`] | user, plugin | DS, plugin | Rollouts proceed |
-//! | DisaggregatedSet | `revision-hash-version` | [`has_hash_version`] | DS | DS | The revisions may have legacy hashes |
-//! | Both sets | `group-identity`, `pod-termination-policy` | `admission::set::overrides::creation` | webhook | webhook, plugin | An update that omits the field asks for its default |
-//! | Both sets | `status.nodeFailures`, `status.avoidedNodes` | [`failure_log`] | group, capacity | group, capacity, webhook, plugin | No node is avoided |
-//! | Both sets | `status.dryRunFailure`, condition `Stalled` | `status::template_check` | LWS, DS | LWS, DS | The template is not known to be rejected |
+//! | Pod | `size` | [`group_size`] | LWS, group | all, webhook, plugin | Treats the group's size as unknown. The DS controller reports an error |
+//! | Pod | `group-identity` | [`has_hash_identity`] | LWS, group | group, LWS, webhook | Assumes `groupIdentity: Ordinal` |
+//! | Pod | `workload-aware-scheduling` | [`scheduling_level`] | LWS, group | group, LWS, webhook | If missing, adds the pod to no `scheduling.k8s.io` PodGroup. If invalid, denies the pod |
+//! | Pod | `workload-name` | [`workload_name`] | LWS, group, webhook | group, LWS, webhook | Assumes that the Workload is named after the LeaderWorkerSet |
+//! | Pod | `group-name` | [`Pod::volcano_group`](super::Pod::volcano_group) | webhook | group, LWS | Assumes that the pod is in no Volcano PodGroup |
+//! | Pod | `exclusive-topology` | [`exclusive_topology`] | LWS, group | group, LWS, webhook, plugin | Lets the group share a topology domain with other groups |
+//! | Pod | `subgroup-exclusive-topology` | [`subgroup_topology`] | LWS, group | group, LWS, webhook | Lets the subgroup share a topology domain with other subgroups |
+//! | Pod | `subgroup-size` | [`has_subgroups`] | LWS, group | webhook | If missing, forms no subgroups. If invalid, denies a pod whose subgroup depends on the size |
+//! | Pod | `subgroup-policy-type` | [`is_leader_excluded`] | LWS, group | webhook | Puts the leader in subgroup 0 |
+//! | Pod | `ignored-restarts` | [`IgnoredRestarts`] | group | group | Assumes that it has not yet ignored any container restart of the pod |
+//! | Worker | `leader-name` | [`leader_name`] | group | group, LWS, webhook, plugin | Derives the leader's name from the worker's name |
+//! | Worker | `leader-address` | [`leader_address`] | group | LWS, webhook | Derives the address from the worker's labels. With `groupIdentity: Hash`, denies the worker instead |
+//! | Worker | `leader-requests-tpus` | [`leader_requests_tpus`] | group | webhook | Assumes that the leader requests no TPUs |
+//! | Leader | `subdomainPolicy` | [`has_own_service`] | LWS | LWS, webhook | Uses the headless Service that all groups share |
+//! | Leader | `pod-termination-policy` | [`has_parallel_termination`] | LWS | group, LWS | Uses `podTerminationPolicy` from the set's spec |
+//! | Leader | `worker-uids`, `worker-uids-leader` | [`WorkerRecord`] | group | group | Records the UIDs of the current workers |
+//! | Leader | `group-was-ready` | [`was_ready`] | group | group, webhook | Treats the group as still starting: applies `startupDeadlineSeconds`, counts a failure as a failed start, and allows an eviction at once while the group is unready |
+//! | Leader | `group-unready` | [`UnreadyRecord`] | group | group, LWS | Counts `unreadyDeadlineSeconds` from now if `failurePolicy` ignores some containers |
+//! | Leader | `group-failure` | `plan::RecordedFailure` | group | group, webhook | Detects the group's failure from its pods again |
+//! | Leader | `group-recreate-pending` | [`is_recreate_pending`] | group | group, plugin | Assumes that the group is not waiting for a restart backoff |
+//! | Leader | `group-restart-budget-exhausted` | [`is_exhausted`] | group | all, plugin | Assumes that the group may still restart |
+//! | Leader | `eviction-requested` | [`eviction_requested_at`] | webhook | LWS, DS, webhook | Starts a new wait for a replacement group at the next eviction request |
+//! | Leader | `recover` | [`is_recovery_requested`] | user, plugin | group | Does not recreate a group that has used up its restarts |
+//! | Leader | `pod-deletion-cost` | `plan::scheduling_gate` | webhook, LWS, DS | LWS, DS | Leaves the deletion cost unchanged when it removes the scheduling gate |
+//! | Leader | `original-deletion-cost` | `disaggregatedset::sub_roles::saved_cost` | DS | DS | Has no previous deletion cost to restore after a sub-role's scale-down |
+//! | Leader workload | `replicas` | [`applied_replicas`] | LWS | LWS | Treats the set's previous `spec.replicas` as unknown |
+//! | Leader workload | `rollout-baseline-replicas` | [`rollout_baseline`] | LWS | LWS | Assumes that the number of groups before the rollout has not been recorded yet |
+//! | Leader workload | `surge-eviction-replicas` | [`surge_eviction_replicas`] | LWS | LWS, DS, webhook | Assumes that no group was added to replace one that is being evicted |
+//! | Leader workload | `rollout-stalled` | [`is_rollout_stalled`] | LWS | LWS | Stops a rollout after `progressDeadlineSeconds` only if a new group is unavailable |
+//! | Leader Deployment | `rollout-unready-limit` | [`unready_limit`] | LWS | LWS | Does not shrink the ReplicaSets without a ready group after a scale-up |
+//! | Leader workload | `template-restored` | [`restored_generation`] | LWS | LWS, webhook | Assumes that it has never restored the workload's pod template |
+//! | Leader workload, worker StatefulSet | `create-retry` | [`encode_create_retry`] | LWS | LWS | Retries a failed pod creation at once |
+//! | Pod | `compute-domain-prefix`, `compute-domain-name` | [`compute_domain`] | LWS, webhook, group | LWS, group, webhook, plugin | Gives the group no ComputeDomain of its own |
+//! | DisaggregatedSet | `compute-domain-requested` | [`compute_domain::is_requested`] | webhook | DS | Starts no rollout just to add ComputeDomains, and adds them with the next revision |
+//! | ControllerRevision | `placement-recorded` | [`records_placement`] | LWS | LWS, group | Does not trust the revision to include the set's `placementPolicy` |
+//! | ControllerRevision | `change-cause` | [`Revision::change_cause`](super::Revision::change_cause) | LWS, DS | LWS, DS, plugin | Shows no description for the revision |
+//! | Claim | `delete-when-scaled` | [`is_deleted_when_scaled`] | LWS | LWS, DS | Keeps the volume claim when the set is scaled down |
+//! | Claim | `template-labeled` | [`is_template_labeled`] | LWS | LWS | Copies the labels of the volume claim template to the claim |
+//! | LeaderWorkerSet | `group-restart-counts` | [`RestartCounts`] | group, LWS | group, LWS, plugin | If missing, counts 0 restarts. If invalid, reports an error, and recreates no group while `maxGroupRestarts` or `restartBackoff` is set |
+//! | LeaderWorkerSet | `group-restart-charged-leaders` | [`RestartCounts`] | group, LWS | group | May count one restart twice |
+//! | LeaderWorkerSet | `paused` | [`is_lws_paused`] | user, plugin | LWS, plugin | Does not pause rollouts |
+//! | LeaderWorkerSet | `status.unreplacedGroups` | `leaderworkerset::hash::replacement` | LWS | LWS | Makes one new leader wait for each terminating group, even for a group that was scaled down |
+//! | LeaderWorkerSet | `status.everAvailableRevisions` | `Lws::was_ever_available` | LWS | LWS, group | Avoids a node only for the revision that failed on it, until that revision has an available group |
+//! | LeaderWorkerSet | `status.failingRevisions` | `Lws::is_failing` | LWS | all, webhook | Treats no revision as failing until its groups fail again |
+//! | LeaderWorkerSet | `status.recentFailures` | `state::recent_failures` | LWS | LWS, group, plugin | Starts a new, empty list of failures |
+//! | LeaderWorkerSet | `status.reclaims` | [`reclaims`] | capacity | capacity, LWS, group, plugin | Assumes that no group is being deleted to free its capacity, and so delays no replacement leader |
+//! | Child, ControllerRevision | `content-hash` | [`content_hash`] | DS | DS | Uses the child's revision label as its content hash |
+//! | Child | `initial-replicas` | [`initial_replicas`] | DS | DS, LWS | Takes `spec.replicas` as the child's size outside a rollout, and deletes no volume claim in a scale-down |
+//! | Child | `original-created` | [`original_created`] | DS | DS | Orders revisions by the child's own creation time |
+//! | Child | `subrole-replicas`, `initial-subrole-replicas`, `subrole-plan`, `subrole-scale-plan` | `disaggregatedset::sub_roles` | DS | DS | If missing, assumes that the child has no sub-roles, or no planned change to them. If invalid, reports an error |
+//! | DisaggregatedSet | `max-unavailable` | [`max_unavailable`] | DS | DS | Uses the default `maxUnavailable` for a role that was removed from the spec |
+//! | DisaggregatedSet | `paused` | [`is_ds_paused`] | user, plugin | DS, plugin | Does not pause rollouts |
+//! | DisaggregatedSet | `revision-hash-version` | [`has_hash_version`] | DS | DS | Assumes that upstream v0.10 or earlier, which hashed fewer fields, may have named the revisions |
+//! | Both sets | `group-identity`, `pod-termination-policy` | `admission::set::overrides::creation` | webhook | webhook, plugin | Reads an update that omits `groupIdentity` or `podTerminationPolicy` as a request for the default |
+//! | Both sets | `status.nodeFailures`, `status.avoidedNodes` | [`failure_log`] | group, capacity | group, capacity, webhook, plugin | Avoids no node when placing new pods |
+//! | Both sets | `status.dryRunFailure`, condition `Stalled` | `status::template_check` | LWS, DS | LWS, DS | Assumes that no dry run has rejected the template yet |
 //!
 //! `status.state` is only for display, and no controller reads it back.
 //!
@@ -196,8 +196,8 @@ impl<'a> UidBinding<'a> {
         stored == self.0.as_str()
     }
 
-    /// Returns a digest of the UID in 16 hex digits. It keeps an annotation short that has one UID
-    /// per group.
+    /// Returns a digest of the UID in 16 hex digits, for an annotation that would be too long with
+    /// a full UID for each group.
     pub fn encode_digest(self) -> String {
         sha256_hex(self.0.as_str()).chars().take(16).collect()
     }

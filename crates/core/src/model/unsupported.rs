@@ -23,7 +23,8 @@ const ROLLOUT_FIELDS: [&str; 7] = [
     ".rolloutStrategy.type",
 ];
 
-/// The parts of a stored spec that decoding dropped.
+/// The parts of a stored spec that this version of lws cannot decode, such as unknown fields and
+/// enum values.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Unsupported {
     /// Paths of unknown fields and enum values, each with its value if that is a string.
@@ -33,8 +34,8 @@ pub struct Unsupported {
 }
 
 impl Unsupported {
-    /// Creates the value for a spec in which a known field could not be decoded. That spec must not
-    /// be reconciled, because the field's default could scale the set down.
+    /// Records that a known field of the spec could not be decoded. That spec must not be
+    /// reconciled, because using the field's default could scale the set down.
     pub(crate) fn undecodable(error: &str) -> Self {
         Self {
             unknown: Vec::new(),
@@ -82,7 +83,8 @@ impl Unsupported {
     /// Returns whether failed groups must not be recreated, because `restartPolicy` or a part of a
     /// `failurePolicy` rule is unknown.
     pub fn blocks_recreation(&self) -> bool {
-        // The default action could delete groups that an unknown rule is meant to keep.
+        // Without the unknown part of a rule, lws could recreate a group that the user's rule is
+        // meant to keep.
         let mut paths = self.unknown.iter().map(|(path, _)| path);
         self.has(RESTART_POLICY) || paths.any(|path| path.starts_with("spec.failurePolicy.rules["))
     }

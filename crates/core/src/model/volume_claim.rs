@@ -14,8 +14,8 @@ use crate::model::identity::parse_ordinal;
 pub struct VolumeClaim {
     /// Metadata, with only the labels and annotations that the controllers read.
     pub meta: Meta,
-    /// The owner references other than the controller. A merge patch replaces the whole list, so it
-    /// must repeat them.
+    /// The owner references other than the controller. They are cached because a merge patch
+    /// replaces the whole list, and so must include them.
     pub other_owners: Packed<Vec<OwnerReference>>,
 }
 

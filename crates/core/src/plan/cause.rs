@@ -46,7 +46,7 @@ pub enum PodFailureKind {
     Deleted,
     /// The pod is in a terminal phase and its status has no reason.
     Terminated,
-    /// The restart backoff of an earlier failure has expired.
+    /// The pod failed earlier, and the group's `restartBackoff` delay has now ended.
     BackoffEnded,
     /// The pod is a leader, and one of its workers was deleted while the controller was not
     /// running.

@@ -85,8 +85,8 @@ impl ApiDenial {
             // The API server did not finish checking the object, so these denials say nothing about
             // the template.
             Self::MissingPermission | Self::DryRunUnsupported => false,
-            // Quotas are checked last, so the template has passed all other admission. The old
-            // revision's pods will free their quota during the rollout.
+            // A full quota is no template error. Quotas are checked last, so the template has
+            // passed all other admission, and the rollout will free the quota of the old pods.
             Self::QuotaExceeded | Self::QuotaUnknown => false,
             Self::MalformedApply
             | Self::AboveHardLimit
@@ -119,8 +119,8 @@ pub fn lasting_reason(message: &str) -> String {
     without_usage(found.map_or(message, |(_, reason)| reason))
 }
 
-/// Removes the requested and used amounts from the denial of a ResourceQuota, and keeps the limit.
-/// The usage changes with every pod in the namespace.
+/// Removes the requested and used amounts from a ResourceQuota's denial message, and keeps the
+/// limit. This makes the message stable, because the usage changes with every pod in the namespace.
 pub(crate) fn without_usage(message: &str) -> String {
     let Some((quota, amounts)) = message.split_once(", requested: ") else {
         return message.to_owned();
@@ -147,8 +147,8 @@ fn is_above_hard_limit(message: &str) -> bool {
     })
 }
 
-/// How an admission webhook made a request fail. This is separate from [`ApiDenial`], because a
-/// webhook can deny a request for any of those reasons.
+/// How an admission webhook made a request fail. This is independent of [`ApiDenial`], because a
+/// webhook's message can match any of its variants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WebhookFailure {
     /// The API server got no answer from the webhook.

@@ -43,8 +43,9 @@ pub fn with_free_name(workload: &Value) -> Value {
 
 fn find(path: &str, sent: &Value, answer: &Value, dropped: &mut Vec<String>) {
     match (sent, answer) {
-        // Descend even if the response lacks this object. Kubernetes also removes the object around
-        // a dropped field, as with `lifecycle.stopSignal`.
+        // Descend even if the response lacks this object, so that the exact field is reported. For
+        // example, if Kubernetes drops `lifecycle.stopSignal`, it also removes the then empty
+        // `lifecycle`.
         (Value::Object(fields), _) if !fields.is_empty() => {
             for (name, field) in fields {
                 let found = answer.get(name).unwrap_or(&Value::Null);

@@ -42,7 +42,7 @@ pub enum Action {
     ReleaseCapacity,
     /// Waiting for a condition.
     Wait,
-    /// Reconstructing a lost value.
+    /// Falling back to a substitute for a missing or invalid annotation.
     Recover,
     /// Finding that an object of another owner has a name that lws needs.
     Conflict,

@@ -28,7 +28,8 @@ pub enum Request {
         target: Target,
         /// The complete object.
         body: Arc<Value>,
-        /// Whether the `managedFields` of the response are needed.
+        /// Whether the caller needs the `managedFields` of the response, to convert the new entry
+        /// to `Apply`.
         upgrade_managed_fields: bool,
     },
     /// POST with `dryRun=All`, which stores nothing.
@@ -40,7 +41,7 @@ pub enum Request {
     },
     /// A LIST of ResourceQuotas.
     ListQuotas {
-        /// Any object in the namespace whose quotas are listed.
+        /// Identifies the namespace whose quotas are listed. The kind and name are ignored.
         target: Target,
     },
     /// One page of a LIST of the pods that can refer to a ComputeDomain.
@@ -161,8 +162,8 @@ enum Stage {
     Paging(String),
     /// A create failed with `AlreadyExists`, so the existing object is being read.
     ReadingExisting,
-    /// A dry run failed with `AlreadyExists`, so it is repeated with a generated name to see which
-    /// fields the API server keeps.
+    /// A dry run failed with `AlreadyExists` and returned no object. It is repeated with a
+    /// generated name, to see which fields the API server drops.
     RepeatingDryRun,
     /// The object is being read before an apply, to convert the `managedFields` entry of its
     /// creation to `Apply`.
@@ -270,8 +271,8 @@ impl Executor {
             (Stage::Ready | Stage::Sent | Stage::Paging(_), Ok(object)) => {
                 self.handle_success(&step, object)
             }
-            // The first dry run, with the real name, has passed admission. So ignore a failure of
-            // the repeated dry run.
+            // Ignore a failure of the repeated dry run, which only looks for dropped fields. The
+            // first dry run has already passed admission.
             (Stage::RepeatingDryRun, answer) => {
                 self.handle_success(&step, answer.unwrap_or_default())
             }
@@ -294,8 +295,9 @@ impl Executor {
         self.skip_creates_over_quota();
     }
 
-    /// Skips the next creates, as if they had failed, if a quota has already rejected an object of
-    /// their kind. Other rejections can be specific to one object, so they skip nothing.
+    /// Skips the upcoming create steps, as if they had failed, if a quota has already rejected an
+    /// object of the same kind. Only a quota has this effect, because other rejections can be
+    /// specific to one object.
     fn skip_creates_over_quota(&mut self) {
         while let Some(step) = self.steps.get(self.position).cloned()
             && let Intent::Create { target, .. } = &step.intent
@@ -625,8 +627,8 @@ fn own_failure(kind: ErrorKind, message: String) -> Failure {
     }
 }
 
-/// After a write has conflicted, returns what the next reconcile must wait for: the cache showing
-/// another resourceVersion than the stale one.
+/// Returns what the next reconcile must wait for after `intent` has conflicted: the cache must no
+/// longer show the stale resourceVersion.
 fn conflicting_version(intent: &Intent) -> Option<Written> {
     let (Intent::Patch { precondition, .. }
     | Intent::SetCondition { precondition, .. }
@@ -672,8 +674,8 @@ fn request(intent: Intent, page: &str) -> Request {
             body,
             upgrade_managed_fields,
         } => {
-            // The preceding `managedFields` patch has already checked the resourceVersion and
-            // changed it, so drop that precondition.
+            // Drop the resourceVersion precondition, which would now conflict. The preceding
+            // `managedFields` patch has checked that version and then changed it.
             if upgrade_managed_fields {
                 precondition.resource_version = None;
             }
@@ -754,8 +756,9 @@ fn managed_fields_patch(object: &Value) -> Value {
     json!({"metadata": {"uid": meta.uid.as_str(), "resourceVersion": &*meta.resource_version, "managedFields": entries}})
 }
 
-/// Makes lws the field manager of the fields that a backup tool set when it restored a workload.
-/// Otherwise an apply could never remove those fields, such as a renamed container.
+/// Makes lws the field manager of the fields that a backup tool set when it restored a StatefulSet
+/// or Deployment. Otherwise an apply could never remove those fields: renaming a container would
+/// leave the old one in place.
 fn take_over_restored_fields(entries: &mut Vec<Value>) {
     let manager = lws_api::names::FIELD_MANAGER;
     let is_creator = |entry: &Value| entry.pointer("/fieldsV1/f:spec/f:selector").is_some();

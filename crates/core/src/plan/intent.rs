@@ -34,8 +34,8 @@ pub enum Intent {
         target: Target,
         /// The complete manifest.
         body: Arc<Value>,
-        /// The warning to record if lws lacks the permission to create the object. The step then
-        /// succeeds, because that denial does not show an error in the object.
+        /// The warning to record if lws lacks the permission to create the object. The step still
+        /// succeeds, because a missing permission does not mean that the object is invalid.
         on_unauthorized: Box<Event>,
         /// For a StatefulSet or Deployment: the pod template that was sent, and the warning to
         /// record if the API server drops one of its fields.
@@ -63,12 +63,12 @@ pub enum Intent {
         /// The object to update.
         target: Target,
         /// The UID and resourceVersion that the stored object must have. The resourceVersion can be
-        /// omitted if the cache is known to reflect the last apply.
+        /// omitted if the cache is known to contain lws's previous apply.
         precondition: Precondition,
         /// The full configuration, without UID and resourceVersion.
         body: Arc<Value>,
-        /// Whether the `managedFields` entry of the object's creation must first be converted to
-        /// `Apply`.
+        /// Whether to first take over the fields that were set when the object was created, so that
+        /// this apply can remove them.
         upgrade_managed_fields: bool,
     },
     /// JSON merge patch.
@@ -336,8 +336,9 @@ pub enum OnAlreadyExists {
         /// [`Step::on_failure`](super::Step::on_failure).
         foreign: Box<Event>,
     },
-    /// Accepts any object. Use this only for a kind that is watched without a label selector. The
-    /// next reconcile then finds the object in the cache and checks its owner.
+    /// Accepts the existing object, whoever owns it, and leaves the ownership check to the next
+    /// reconcile. Use this only for a kind that is watched without a label selector, so that the
+    /// cache is sure to show the object.
     AcceptAny,
     /// Accepts a ControllerRevision with the expected controller and the same `data`.
     AcceptIfSameData {

@@ -49,8 +49,8 @@ pub fn classify(meta: &Meta, expected: &ExpectedController) -> Ownership {
 /// Returns whether a StatefulSet or Deployment is an orphan that `lws` may adopt to [run its
 /// leaders](leader_selector). `selector` is the workload's `matchLabels`.
 pub fn is_orphan(meta: &Meta, selector: Option<&CompactMap>, lws: &ObjectKey) -> bool {
-    // The workload inherits the labels of its set, so it may look as if another tool had created
-    // it. The `replicas` annotation shows that lws did.
+    // A StatefulSet or Deployment inherits the labels of its set, so it may look as if another tool
+    // had created it. If it has the `replicas` annotation, lws created it.
     let is_ours = meta.creator != Creator::OtherTool || state::applied_replicas(meta).is_some();
     is_ours
         && !meta.is_terminating()
@@ -111,9 +111,9 @@ pub(crate) fn orphaned_service_group<'a>(service: &'a Service, lws: &ObjectKey) 
     }
 }
 
-/// Returns whether lws has nothing left to do for the Service that is named after the leader's
-/// subdomain. That is true if the leader controls it and it is not terminating, or if it belongs to
-/// another tool.
+/// Returns whether the Service of a leader's group needs no further action. That is true if the
+/// leader controls the Service and it is not terminating, or if the Service belongs to another
+/// tool.
 pub(crate) fn is_final_service(service: &Service, leader: &Pod, lws: &ObjectKey) -> bool {
     match classify(
         &service.meta,

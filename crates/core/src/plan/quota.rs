@@ -74,10 +74,11 @@ impl GroupUsage {
             return Quantity::parse(&self.pods.into());
         }
         let resource = match key.split_once('.') {
-            // A limit is never below the request, so the request is a lower bound for both keys.
+            // Use the request for both `requests.*` and `limits.*`. A limit is never below the
+            // request, so this never overestimates the usage.
             Some(("requests" | "limits", resource)) => resource,
-            // Kubernetes counts an extended resource only with the prefix `requests.`, so ignore
-            // its bare name.
+            // Ignore a key such as `nvidia.com/gpu`, because Kubernetes enforces a quota on an
+            // extended resource only as `requests.nvidia.com/gpu`.
             _ if key.contains('/') => return None,
             _ => key,
         };

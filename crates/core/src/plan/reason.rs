@@ -14,17 +14,18 @@ pub enum Reason {
     LeaderWorkloadMissing,
     /// The StatefulSet or Deployment of the leader pods differs from the desired state.
     LeaderWorkloadDiffers,
-    /// The cached owner or scaler is checked against the API server before a write that depends on
-    /// it, such as an adoption or a scale-down.
+    /// The cached copy of an owner or scaler is confirmed with the API server, before a write that
+    /// depends on it, such as an adoption or a scale-down.
     OwnerCheck,
     /// An object that has lost its owner reference is adopted.
     OrphanAdopted,
     /// An object that has lost its owner reference cannot be reused, and is deleted.
     OrphanObsolete,
-    /// Upstream v0.10 added or left behind a second workload, which duplicates the set's pods.
+    /// A duplicate StatefulSet or Deployment is deleted. It comes from kubernetes-sigs/lws v0.10,
+    /// and runs the set's pods a second time.
     WorkloadDuplicated,
-    /// A worker StatefulSet has a retention policy that deletes volume claims, or has inherited the
-    /// tracking labels or annotations of a deployment tool.
+    /// A worker StatefulSet is repaired: its retention policy would delete volume claims, or it has
+    /// inherited the tracking labels or annotations of a tool such as Argo CD.
     WorkerStsDiffers,
     /// The metadata of a PersistentVolumeClaim does not match the retention policy.
     ClaimDiffers,
@@ -51,8 +52,8 @@ pub enum Reason {
     /// A PodDisruptionBudget of lws is no longer needed, for example because the user's own budgets
     /// select all its pods.
     PdbObsolete,
-    /// A surge group that was added for an eviction is about to be removed, because no eviction
-    /// waits for it any more.
+    /// No eviction waits for a replacement any more, so the extra (surge) group that was added for
+    /// it is about to be removed.
     SurgeUnneeded,
     /// A group has no worker StatefulSet.
     WorkerStsMissing,
@@ -67,12 +68,13 @@ pub enum Reason {
     RestartIgnored,
     /// The cause of a failure and the action of the failure policy are annotated on the leader.
     FailureRecorded,
-    /// The workers of a failed group are deleted with the grace period of `failurePolicy`.
+    /// The workers of a failed group are deleted with the short grace period
+    /// `failurePolicy.crashGracePeriodSeconds`.
     GroupCrashed,
     /// A pod of the group failed.
     GroupFailed,
-    /// A leader with `groupIdentity: Hash` is in a terminal phase, and its ReplicaSet does not
-    /// delete such pods.
+    /// A leader with `groupIdentity: Hash` has the phase `Failed` or `Succeeded`. lws deletes it,
+    /// because its ReplicaSet does not.
     LeaderTerminated,
     /// The node of a pod of the group is not ready.
     NodeLost,
@@ -93,11 +95,11 @@ pub enum Reason {
     /// The leader's containers have exited but its pod object remains, so its workers are deleted.
     #[strum(serialize = "leader_stopped")]
     LeaderExited,
-    /// Another program's finalizer holds a deleted owner, which blocks garbage collection. So lws
-    /// deletes the dependents itself.
+    /// A deleted owner is kept by another program's finalizer, so Kubernetes does not delete its
+    /// dependents. lws deletes them itself.
     OwnerHeldByFinalizer,
-    /// An exited leader waits only for its worker StatefulSet, which another program's finalizer
-    /// holds.
+    /// An exited leader is deleted in the background, because its foreground deletion would wait
+    /// for a worker StatefulSet that another program's finalizer keeps.
     WorkerStsHeldByFinalizer,
     /// lws removes its finalizer from the pods of a group that was not allowed to restart again.
     #[strum(serialize = "group_released")]
@@ -109,7 +111,7 @@ pub enum Reason {
     CountInherited,
     /// The scheduling gate of a leader is removed.
     GateRemoved,
-    /// A crash is recorded in `status.nodeFailures` for the node on which it began.
+    /// A group failure is recorded in `status.nodeFailures`, so that new pods can avoid its nodes.
     NodeBlamed,
     /// `status.nodeFailures` or `status.avoidedNodes` is out of date.
     NodeFailuresDiffer,
@@ -119,8 +121,8 @@ pub enum Reason {
     /// The `group-ready` pod condition is out of date, because the readiness of the workers has
     /// changed.
     GroupReadyDiffers,
-    /// The cache shows unready workers in a ready group, so they are checked against the API
-    /// server.
+    /// The cache shows an unready pod, which is confirmed with the API server before lws acts on
+    /// it.
     WorkersUnready,
     /// The stored status is out of date.
     StatusDiffers,
@@ -159,26 +161,28 @@ pub enum Reason {
     ComputeDomainMissing,
     /// Nothing refers to a ComputeDomain any more.
     ComputeDomainUnused,
-    /// No pod runs in a deleted ComputeDomain, whose finalizer is removed.
+    /// The finalizer of a deleted ComputeDomain is removed, because no pod runs in the domain any
+    /// more.
     #[strum(serialize = "compute_domain_released")]
     ComputeDomainFinalized,
-    /// The workers of a group do not join the PodGroup of their leader.
+    /// A group is recreated because its leader and workers are in different PodGroups.
     GroupSplit,
-    /// A leader with a scheduling gate is deleted, because it uses a ResourceQuota that earlier
-    /// groups of its rollout need.
+    /// A leader that has not started is deleted, because the groups ahead of it in the rollout need
+    /// its share of a ResourceQuota.
     QuotaNeeded,
     /// lws deletes a group above `replicas` itself, because the StatefulSet does not scale down
     /// while it fails to create a pod.
     GroupScaledDown,
     /// The controller of a StatefulSet is asked to retry the creation of a pod.
     CreateRetried,
-    /// A partially scheduled group is deleted, to free its nodes or quota.
+    /// A group is deleted to free its nodes or quota, typically because it is only partially
+    /// scheduled.
     GroupReclaimed,
-    /// lws deletes an old group itself, because the StatefulSet's rolling update would not reach
-    /// that group.
+    /// lws deletes an old group itself, because the StatefulSet would never update it and the
+    /// rollout would hang.
     GroupBlocksRollout,
-    /// The set was scaled during a stopped rollout, and lws lowers the replicas of a ReplicaSet
-    /// that has no ready group.
+    /// lws scales down a ReplicaSet that has no ready group, because the set was scaled while its
+    /// rollout was paused or stalled.
     ReplicaSetUnready,
 }
 

@@ -19,8 +19,8 @@ pub enum Requirement {
     /// No pod is labeled with the name of the ComputeDomain. The checked object is the list of pods
     /// with that label.
     NoPodInDomain,
-    /// No pod without a ComputeDomain label has a claim from this ResourceClaimTemplate. The
-    /// checked object is each page of the list of those pods.
+    /// Among the pods without a ComputeDomain label, none has a claim from this
+    /// ResourceClaimTemplate. This is checked on each page of a LIST of those pods.
     NoClaimFrom(Arc<str>),
     /// The LeaderWorkerSet still has the `failurePolicy` that the cache shows. Other changes, such
     /// as those of an autoscaler, do not matter.

@@ -15,12 +15,13 @@ pub(crate) const COST_WHILE_GATED: &str = "-100";
 
 /// The event reason for a leader that keeps its scheduling gate until a terminating group is gone.
 pub const DEFERRED: &str = "GroupReplacementDeferred";
-/// The event reason for a leader that keeps its scheduling gate for any other normal cause.
+/// The event reason for a leader that waits behind its scheduling gate in the normal course of
+/// events, other than for a terminating group.
 pub const WAITING: &str = "GroupWaiting";
 
-/// The weight of the preferred node affinity term that avoids topology domains that were too small.
-/// It is lower than the weights of `avoidNodes`, so that avoiding a faulty node still outweighs a
-/// cached image.
+/// The weight of the preferred node affinity term that steers a leader away from topology domains
+/// that were too small for its group. It is half the weight of `avoidNodes`, so that avoiding a
+/// faulty node still counts for more than a node that has the image cached.
 const OTHER_DOMAINS_WEIGHT: i32 = 50;
 
 /// Builds the step that removes the leader's scheduling gate and its pod deletion cost. The patch
@@ -40,11 +41,11 @@ pub(crate) fn remove_gate(leader: &Pod, topology: Option<&str>, avoided: &[Strin
 }
 
 /// Returns the merge patch of `spec.affinity` that makes a leader avoid `domains`, the topology
-/// domains that were too small for its group. The patch replaces all preferred node affinity terms.
+/// domains that were too small for its group.
 ///
-/// The existing terms, from the template or from `avoidNodes`, may favor those domains, so the
-/// group would keep returning there. Therefore every term is changed to exclude the domains, which
-/// then score 0 whatever the weights.
+/// The leader's other preferred node affinity terms may favor those domains, so the group would
+/// keep returning there. The patch therefore adds a `NotIn` for the domains to every term, which
+/// gives their nodes a score of 0.
 // Test: `domain_that_was_too_small_meets_no_preference_of_the_replacement`.
 fn avoiding(leader: &Pod, key: &str, domains: &[String]) -> Option<Value> {
     if domains.is_empty() {

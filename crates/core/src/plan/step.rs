@@ -173,8 +173,8 @@ pub enum OnError {
 /// What a step is for, if its result affects the status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
-    /// Stores or checks the restart counts on the LeaderWorkerSet. The status patch that follows
-    /// needs the resourceVersion of the response.
+    /// Stores or checks the restart counts in the LeaderWorkerSet's annotations. The later status
+    /// patch must use the resourceVersion of this response, or it would conflict.
     RestartCounts,
     /// Writes the leaders' StatefulSet or Deployment. The status uses the response, which is newer
     /// than the cache.
@@ -190,8 +190,8 @@ pub enum Purpose {
     GangPodGroup,
     /// Checks a new template with a dry run.
     TemplateCheck,
-    /// Patches the annotations of a DisaggregatedSet. The status patch that follows needs the
-    /// resourceVersion of the response.
+    /// Patches the annotations of a DisaggregatedSet. The later status patch must use the
+    /// resourceVersion of this response, or it would conflict.
     DsAnnotations,
     /// Creates an object that a DisaggregatedSet needs. A failure sets `ReplicaFailure`.
     DsCreate,

@@ -71,12 +71,13 @@ fn required_terms<'a>(template: &'a mut Value, kind: &str) -> Option<&'a mut Vec
 }
 
 /// Returns the topology key by which workers are pinned to their leader's topology domain. If there
-/// is one, the workers are created after the leader is scheduled, with a node selector for its
+/// is a key, the workers are created after the leader is scheduled, with a node selector for its
 /// domain.
 ///
-/// The key is that of the group's exclusive placement. If only subgroups are placed exclusively, it
-/// is the key of the slice's pod affinity. That affinity alone does not restrict the first pod of a
-/// subgroup, because the scheduler counts only pods that match *all* required terms.
+/// With exclusive placement of the group, this is its key. With exclusive placement of only the
+/// subgroups, it is the key of the pod affinity that keeps a DisaggregatedSet's slice together.
+/// Without the node selector, the first pod of a subgroup could leave the slice's domain. No pod
+/// matches *all* its required affinity terms yet, so the scheduler ignores them.
 ///
 /// The slice's key is not used with `spec.scheduling`, because a gang's leader may not be scheduled
 /// until its workers exist.
@@ -239,8 +240,9 @@ fn same_slice(ds: &str, slice: u32) -> Vec<LabelSelectorRequirement> {
     ]
 }
 
-/// Selects the pods of the other slices. Pods without a slice label belong to slice 0, but match
-/// `NotIn`. So slice 0 adds `Exists` to leave them out.
+/// Selects the pods of the DisaggregatedSet's other slices. A pod without a slice label belongs to
+/// slice 0, but `NotIn` would select it. So for slice 0, the selector also requires the label to
+/// exist.
 fn other_slices(ds: &str, slice: u32) -> Vec<LabelSelectorRequirement> {
     let own = expression(ds_label::NAME, "In", Some(ds));
     let other = expression(ds_label::SLICE, "NotIn", Some(&slice.to_string()));

@@ -24,7 +24,8 @@ pub const APP_LABEL: &str = "app";
 /// The inputs of a child LeaderWorkerSet.
 #[derive(Clone, Copy, Debug)]
 pub struct ChildLws<'a> {
-    /// The owner, which also provides the placement policy and the default `minReadySeconds`.
+    /// The DisaggregatedSet that owns the LeaderWorkerSet. It also provides the placement policy
+    /// and the default `minReadySeconds`.
     pub ds: &'a Ds,
     /// The role from the DisaggregatedSet's spec.
     pub role: &'a Role,
@@ -32,9 +33,9 @@ pub struct ChildLws<'a> {
     pub slice: u32,
     /// The revision in the child's name and labels.
     pub revision: &'a str,
-    /// The hash of the roles, which identifies the revision even if it has another name. It is
-    /// `None` for a copy of a child that the upstream controller created, so that a rollback can
-    /// still adopt that revision.
+    /// The `content-hash` annotation: the hash of the roles, which identifies the revision whatever
+    /// its name. It is `None` when copying a LeaderWorkerSet that lacks the annotation because the
+    /// upstream controller created it.
     pub content_hash: Option<&'a str>,
     /// The number of groups at creation.
     pub replicas: u32,
@@ -44,7 +45,8 @@ pub struct ChildLws<'a> {
     pub limits: ChildLimits,
 }
 
-/// The rollout limits of a child, with percentages resolved.
+/// The `maxSurge` and `maxUnavailable` of a DisaggregatedSet's LeaderWorkerSet, with percentages
+/// converted to groups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ChildLimits {
     /// `maxSurge`, in groups.
@@ -73,7 +75,8 @@ pub fn name(ds: &str, slice: u32, revision: &str, role: &str) -> String {
 
 /// Builds a child LeaderWorkerSet.
 pub fn child_lws(child: &ChildLws<'_>) -> Value {
-    // If the role has no spec, the child has no pod template, and the API server rejects it.
+    // A role without a spec needs no check here: the API server rejects the resulting
+    // LeaderWorkerSet, which has no pod template.
     custom_resource(
         Kind::LeaderWorkerSet,
         child.metadata(),
@@ -142,8 +145,8 @@ impl ChildLws<'_> {
     fn spec(&self) -> Option<LeaderWorkerSetSpec> {
         let mut spec = self.role.spec.clone()?;
         spec.min_ready_seconds = self.ds.spec.min_ready_seconds_for(self.role);
-        // A child never changes its revision, so the progress deadline and the revision history
-        // apply only to the DisaggregatedSet.
+        // Clear the progress deadline and the revision history limit. They apply only to the
+        // DisaggregatedSet, because each of its LeaderWorkerSets runs a single revision.
         spec.progress_deadline_seconds = None;
         spec.revision_history_limit = None;
         if let Some(strategy) = &mut spec.rollout_strategy
@@ -188,8 +191,8 @@ pub fn limits_patch(limits: ChildLimits) -> Value {
     })
 }
 
-/// Builds the rolling update configuration with both limits as integers, because a percentage could
-/// round to 0 while the child is scaled.
+/// Builds the rolling update configuration with `maxSurge` and `maxUnavailable` as integers. A
+/// percentage could round to 0 while a DisaggregatedSet rollout scales the LeaderWorkerSet.
 fn rolling_update(limits: ChildLimits, partition: Option<i32>) -> RollingUpdateConfiguration {
     RollingUpdateConfiguration {
         partition,

@@ -22,8 +22,8 @@ pub(super) fn add_claims(sts: &mut Value, template: &LeaderWorkerTemplate, names
 /// Returns the `persistentVolumeClaimRetentionPolicy` that every StatefulSet gets, which is always
 /// `Retain`.
 ///
-/// A worker StatefulSet is deleted whenever its group is recreated, so it must not own the claims.
-/// The LeaderWorkerSet controller enforces the user's policy instead.
+/// With `Delete`, a group would lose its volumes whenever it is recreated, because that deletes its
+/// worker StatefulSet. The LeaderWorkerSet controller enforces the user's policy instead.
 pub(crate) fn retain_always() -> Value {
     to_json(StsRetentionPolicy {
         when_deleted: Some("Retain".to_owned()),
@@ -44,10 +44,10 @@ pub(crate) fn normalized(templates: impl IntoIterator<Item = Value>) -> Value {
 
 /// Converts a volume claim template of a LeaderWorkerSet into that of a StatefulSet.
 ///
-/// Labels are left out, and lws adds them to the claims instead. The upstream controller omits them
-/// too, so after a switch back it could not update a StatefulSet whose immutable templates had
-/// labels. Unlike upstream, this keeps annotations, finalizers and the whole spec, because
-/// provisioning a volume needs them.
+/// Labels are left out, as in the upstream controller, and lws adds them to the claims instead.
+/// Claim templates are immutable, so labels in them would make upstream's updates fail if a user
+/// switched back to upstream. Unlike upstream, this keeps annotations, finalizers and the whole
+/// spec, because provisioning a volume needs them.
 fn claim_template(claim: &Value, namespace: &str) -> Value {
     without_nulls(&json!({
         "apiVersion": "v1",

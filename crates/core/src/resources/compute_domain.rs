@@ -127,8 +127,8 @@ fn requests_gpus(container: ContainerRef<'_>) -> bool {
     })
 }
 
-/// Sets the ComputeDomain's claim in the field `list` of `parent`, or removes that claim if
-/// `channel` is `None`.
+/// Replaces the ComputeDomain's claim in a list of claims with `channel`, or removes it if
+/// `channel` is `None`. `list` is the name of the field of `parent` that holds the claims.
 fn set_channel(parent: Option<&mut Value>, list: &str, channel: Option<Value>) {
     let Some(Value::Object(fields)) = parent else {
         return;

@@ -29,8 +29,8 @@ impl DsRevision<'_> {
         let labels = string_map([
             (ds_label::NAME, &*ds.key().name),
             (ds_label::REVISION, self.revision),
-            // lws watches only ControllerRevisions that have this label, so set it. The empty value
-            // matches no LeaderWorkerSet.
+            // Set this label because lws watches only the ControllerRevisions that have it. Leave
+            // it empty, so that no LeaderWorkerSet selects this revision.
             (label::NAME, ""),
         ]);
         let mut metadata = owned_metadata(

@@ -88,8 +88,8 @@ fn is_read_by_kubernetes(key: &str) -> bool {
 }
 
 /// Copies the gang scheduling annotations in [`DELEGATION`] from the `stored` Deployment to
-/// `desired`. An existing Deployment may have inherited them from its set, and Kubernetes 1.38
-/// rejects an apply that removes them.
+/// `desired`. Kubernetes 1.38 rejects an update that removes them, and an existing Deployment may
+/// have inherited them from its LeaderWorkerSet.
 // Test: `deployment_keeps_only_the_delegation_annotations_that_it_has`.
 pub(crate) fn keep_delegation(stored: &Meta, desired: &mut Value) {
     for key in DELEGATION {
@@ -101,8 +101,8 @@ pub(crate) fn keep_delegation(stored: &Meta, desired: &mut Value) {
 
 fn strategy(lws: &Lws, max_unavailable: Option<u32>) -> DeploymentStrategy {
     let (mut unavailable, surge) = (lws.spec.max_unavailable(), lws.spec.max_surge());
-    // A LeaderWorkerSet with 0 replicas may set both limits to 0, but a Deployment may not. In that
-    // case, use `maxUnavailable: 1`.
+    // A LeaderWorkerSet with 0 replicas may set both `maxSurge` and `maxUnavailable` to 0, but a
+    // Deployment may not. In that case, use `maxUnavailable: 1`.
     let is_zero =
         |limit: &IntOrString| IntOrPercent::parse(limit).is_some_and(IntOrPercent::is_zero);
     if let Some(groups) = max_unavailable {

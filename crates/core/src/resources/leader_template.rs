@@ -59,8 +59,9 @@ impl<'a> LeaderTemplate<'a> {
             (label::REVISION, self.revision_key),
         ];
         let mut patch = TemplatePatch::new(lws_labels(self.lws, &labels), spec, self.pod_group);
-        // Unlike workers, leaders are annotated with the subgroup policy type even if it is the
-        // default. Omitting it would change their template and restart them on an upgrade.
+        // Annotate leaders with the subgroup policy type even if it is the default, which workers
+        // omit. Existing leaders have the annotation, so dropping it would restart them when lws is
+        // upgraded.
         if let Some(policy) = &spec.leader_worker_template.sub_group_policy {
             patch.store(state::encode_subgroup_policy(policy.policy_type()));
         }

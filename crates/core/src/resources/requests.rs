@@ -16,11 +16,11 @@ const MAX_DEVICE_KINDS: usize = 8;
 /// ResourceClaimTemplates.
 pub(crate) const CLAIMED_DEVICES: &str = "resourceClaims";
 
-/// Returns the extended resources that a pod from `template` requests, with their amounts. If the
-/// pod has claims from ResourceClaimTemplates, they count as one unit of [`CLAIMED_DEVICES`].
+/// Returns the extended resources that a pod from `template` requests, with their amounts.
 ///
-/// lws does not read those templates, and charts name them differently for each release. So all of
-/// them count as the same resource.
+/// If the pod has claims from ResourceClaimTemplates, they count together as one unit of
+/// [`CLAIMED_DEVICES`]. lws cannot tell which devices they request: it does not read
+/// ResourceClaimTemplates, and their names differ between Helm releases.
 // Test: `claim_templates_of_any_name_are_one_resource`.
 pub(crate) fn devices(template: &PodTemplate) -> BTreeMap<String, u64> {
     let requests = Requests::for_pod(template);
@@ -62,8 +62,9 @@ impl Requests {
     pub fn for_pod(template: &PodTemplate) -> Self {
         let mut total = Self::for_containers(template);
         let pod_level = template.spec_field("resources").unwrap_or_default();
-        // As in the API server, a pod-level limit becomes the request only if no container requests
-        // the resource. For huge pages it always does, because they cannot be overcommitted.
+        // As in the API server, a pod-level limit serves as the default request if no container
+        // requests the resource. A limit for huge pages always does, because they cannot be
+        // overcommitted.
         for (resource, limit) in Self::parse(pod_level.get("limits")).0 {
             if resource.starts_with("hugepages-") || !total.0.contains_key(&resource) {
                 total.0.insert(resource, limit);
@@ -100,8 +101,9 @@ impl Requests {
                 total.add(&running);
                 sidecars.add(&running);
             } else {
-                // Add the sidecars' requests only for this container's resources. `total` already
-                // covers the other resources.
+                // Add the running sidecars' requests, but only for the resources that this init
+                // container requests. For any other resource, `total` already includes the
+                // sidecars.
                 for (resource, quantity) in &mut running.0 {
                     if let Some(sidecar) = sidecars.0.get(resource) {
                         *quantity = quantity.saturating_add(sidecar);

@@ -39,8 +39,8 @@ pub fn revision_data(spec: &LeaderWorkerSetSpec) -> Value {
     json!({"spec": stored})
 }
 
-/// Adds the `auto-compute-domain` annotation to [`revision_data`] if `is_enabled`. Otherwise the
-/// annotation is left out, so that setting it to `disabled` starts no rollout.
+/// Adds the `auto-compute-domain` annotation to [`revision_data`] if `is_enabled`. Otherwise `data`
+/// is unchanged, so that adding `auto-compute-domain: disabled` to a set starts no rollout.
 pub fn with_compute_domains(mut data: Value, is_enabled: bool) -> Value {
     if is_enabled {
         let annotations = json!({annotation::AUTO_COMPUTE_DOMAIN: state::compute_domain::ENABLED});

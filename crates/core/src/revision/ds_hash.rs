@@ -1,7 +1,8 @@
 //! The *content hash*, which identifies a revision of a DisaggregatedSet.
 //!
-//! Child LeaderWorkerSets record this hash, so its input format must never change. Their names
-//! normally contain a different hash, which is [compatible with upstream](super::upstream_hash).
+//! The set's LeaderWorkerSets store this hash in an annotation, so its input format must never
+//! change. The hash in their names is normally a different one, which is [compatible with
+//! upstream](super::upstream_hash).
 
 use lws_api::disaggregatedset::Role;
 use lws_api::extensions::EXTENSIONS;

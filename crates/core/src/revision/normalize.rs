@@ -47,7 +47,7 @@ enum TemplatePosition {
     EmptyDir,
     /// A `flexVolume` volume.
     FlexVolume,
-    /// Quantities by resource, or one quantity.
+    /// A map from resource names to quantities, or a single quantity.
     Quantity,
     /// A map with user-defined keys, such as labels.
     StringMap,
@@ -106,8 +106,8 @@ impl TemplatePosition {
         if is_pointer(parent, name) {
             return false;
         }
-        // An empty string equals the default, because a Go client omits it and the API server then
-        // fills in the default.
+        // Treat an empty string, and the field's default value, like an absent field. A Go client
+        // omits an empty string, and the API server then fills in the default.
         if value == "" || default_of(parent, name).is_some_and(|default| value == default) {
             return true;
         }

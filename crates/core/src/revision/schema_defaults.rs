@@ -76,7 +76,8 @@ impl SchemaDefaults {
                 }
             }
         }
-        // Only lists need this step, because no map in the schema has values with defaults.
+        // Add defaults to the items of a list. The values of a map are skipped, because none of
+        // them has defaults in the schema.
         if let (Some(items), Some(defaults)) = (value.as_array_mut(), &self.elements) {
             for item in items {
                 defaults.apply(item);

@@ -94,7 +94,8 @@ pub struct Config {
 pub enum Dequeued {
     /// A key to reconcile. The caller must report back with [`Runtime::done`].
     Item(WorkItem<ObjectKey>),
-    /// A kind to relist, because the cache did not observe a write for this key in time.
+    /// The caller must relist this kind, because a write of this key's last reconcile has not
+    /// appeared in the cache in time.
     Relist(Kind, ObjectKey),
 }
 
@@ -143,15 +144,16 @@ pub struct Runtime {
     is_leading: bool,
     /// The last server-side apply of each leader StatefulSet or Deployment, to skip no-op applies.
     applied: ObjectState<Applied>,
-    /// The hashes of each LeaderWorkerSet's leader templates that are known to need no further
-    /// write.
+    /// For each LeaderWorkerSet, the hashes of the desired and the stored leader template after the
+    /// last successful write. While both are unchanged, the template is not written again.
     settled_templates: ObjectState<TemplateHashes>,
-    /// The failed write that each LeaderWorkerSet's status reports. It is kept so that retries do
-    /// not change the message.
+    /// The failed write that each LeaderWorkerSet's status reports. It is remembered so that the
+    /// condition's message stays the same across retries.
     reported_writes: ObjectState<ReportedWrite>,
     /// The LeaderWorkerSets that each DisaggregatedSet ignores and has reported in an event.
     ignored_children: ObjectState<Vec<Arc<str>>>,
-    /// The pending scaling changes of each DisaggregatedSet's sub-roles, which wait for a delay.
+    /// For each DisaggregatedSet, the replica changes of sub-roles that wait for
+    /// `subRoleScaleDelaySeconds`.
     scale_delays: ObjectState<ScaleDelays>,
 }
 
@@ -237,8 +239,8 @@ impl Runtime {
         self.enqueue(self.cache.all_keys(), now);
     }
 
-    /// Discards old [tombstones](crate::cache::Tombstone), unless this replica leads. A standby
-    /// runs no reconciles that would remove them.
+    /// On a standby, discards old records of [deleted pods](crate::cache::Tombstone). On the active
+    /// manager, the reconciles remove them.
     pub fn expire_tombstones(&mut self, now: Duration) {
         if !self.is_leading {
             self.cache_mut().expire_tombstones(now);
@@ -388,8 +390,8 @@ impl Runtime {
                 expectations.remove(key);
                 queue.remove(key);
             }
-            // Drop the expectations. The retry then behaves like a restart of the manager, which
-            // every plan must tolerate.
+            // After a panic, forget the key's pending writes. The retry then behaves as after a
+            // restart of the manager, which every controller must tolerate.
             ReconcileOutcome::Panicked => expectations.remove(key),
             ReconcileOutcome::Completed(completed) => {
                 if expectations.record(key, completed.written.clone(), now) {

@@ -55,8 +55,8 @@ impl PendingWrite {
             return true;
         }
         match self.written.expectation {
-            // After a conflict, stop waiting at the deadline. Nothing was written, so at worst the
-            // retry conflicts again.
+            // After a conflict, wait for a fresher cache only until the deadline. Nothing was
+            // written, so at worst the retry conflicts again.
             Expectation::NotVersion(_) => now >= self.deadline(),
             Expectation::Version(_) | Expectation::Deleted => false,
         }
@@ -103,11 +103,12 @@ impl<K> Default for Expectations<K> {
 }
 
 impl<K: Ord + Clone> Expectations<K> {
-    /// Records the writes of a finished reconcile. A deletion supersedes earlier writes to the same
-    /// object, which may never be observed.
+    /// Records the writes of a finished reconcile. A deletion replaces the earlier writes to the
+    /// same object, because the cache may never show those.
     ///
-    /// Returns whether the key must be requeued because a written kind was listed during the
-    /// reconcile. An object that was created and deleted before that LIST produces no watch event.
+    /// Returns true if the key must be requeued, because a kind that it wrote was relisted during
+    /// the reconcile. If the written object was deleted before that LIST, no watch event would wake
+    /// the key.
     #[must_use]
     pub fn record(&mut self, key: &K, written: Vec<Written>, now: Duration) -> bool {
         let listed = self.running.remove(key).unwrap_or_default();
@@ -178,7 +179,7 @@ impl<K: Ord + Clone> Expectations<K> {
         for key in writers {
             let is_blocked = self.entries.get(&key).is_some_and(|entry| entry.blocked);
             let is_satisfied = self.prune(&key, |pending| cache.has_observed(&pending.written));
-            // Enqueue only keys that were blocked, because the others have no reconcile waiting.
+            // Enqueue a key only if a reconcile of it was held back to wait for these writes.
             if is_blocked && is_satisfied {
                 unblocked.push(key);
             }
@@ -193,10 +194,9 @@ impl<K: Ord + Clone> Expectations<K> {
 
     /// Returns the keys to enqueue after the cache has applied a LIST.
     ///
-    /// The LIST satisfies every write that preceded it, whatever it contains. Every key with a
-    /// pending write of this kind is enqueued, because the written object may have been deleted
-    /// without a watch event. This includes writes made during the LIST, because their timeout is
-    /// checked only when the key is dequeued.
+    /// All writes made before the LIST now count as observed. Every key with a pending write of
+    /// this kind is enqueued, even if it wrote during the LIST. The written object may have been
+    /// deleted without a watch event, and then nothing else would wake the key.
     pub fn observe_list(&mut self, kind: Kind, cache: &Cache) -> Vec<K> {
         let Some(started) = self.listing.remove(&kind) else {
             return Vec::new();

@@ -117,8 +117,8 @@ impl<T: Namespaced> FairQueue<T> {
 
     fn next_position(&self) -> Option<usize> {
         let free = self.concurrency.saturating_sub(self.running.values().sum());
-        // One of the first `running.len() + 1` namespaces has no running item, so the search can
-        // stop there.
+        // Find the namespace with the fewest running items. Only `running.len()` namespaces have
+        // any, so it is among the first `running.len() + 1`.
         let candidates = self.rotation.iter().take(self.running.len() + 1);
         let (position, running) = candidates
             .map(|namespace| self.running.get(namespace).copied().unwrap_or_default())

@@ -79,7 +79,8 @@ pub struct Record {
     pub version: Arc<str>,
     /// `holderIdentity`, or empty if the Lease was released.
     pub holder: Arc<str>,
-    /// `leaseDurationSeconds`: how long candidates wait after they observe a change.
+    /// `leaseDurationSeconds`: how long the Lease must stay unchanged before another candidate may
+    /// take it over.
     pub duration_seconds: Option<i32>,
     /// `acquireTime`: when the holder took over, by its own clock.
     pub acquired: Option<Timestamp>,
@@ -200,8 +201,8 @@ impl Elector {
         } else if is_due(self.read_at) {
             ElectionAction::Read
         } else {
-            // At least one of these times is set, because a read is scheduled whenever `write_at`
-            // is `None`.
+            // `earliest` is never `None`, because a read is scheduled whenever `write_at` is
+            // `None`.
             let earliest = [deadline, write_at, self.read_at]
                 .into_iter()
                 .flatten()
@@ -222,7 +223,8 @@ impl Elector {
         self.read(record, now, random);
     }
 
-    /// Handles a GET response. Any version is accepted, because an etcd restore lowers versions.
+    /// Handles the response to a GET of the Lease. Even an older resourceVersion is accepted,
+    /// because versions go back after an etcd restore.
     pub fn read(&mut self, record: Option<Record>, now: Duration, random: f64) {
         let is_first = self.is_stale && self.observed.is_none();
         let has_changed = is_first || record != self.observed;
@@ -255,7 +257,8 @@ impl Elector {
         }
     }
 
-    /// Steps down if another replica holds the Lease, and renews immediately if none does.
+    /// If this replica leads, checks the holder of the observed Lease. Steps down if it is another
+    /// replica, and renews immediately if there is none.
     fn check_holder(&mut self, now: Duration) {
         let ElectorRole::Holder { .. } = self.role else {
             return;
@@ -278,7 +281,8 @@ impl Elector {
         }
     }
 
-    /// Returns when to read the Lease again, or `None` while the watch reports its changes.
+    /// Returns the time of the next poll of the Lease, or `None` while the watch reports its
+    /// changes.
     fn next_poll(&self, now: Duration, random: f64) -> Option<Duration> {
         if self.is_watched {
             return None;
@@ -332,7 +336,7 @@ impl Elector {
         }
     }
 
-    /// Builds the Lease contents that acquire or renew it.
+    /// Builds the record to write in order to acquire or renew the Lease.
     pub fn desired_record(&self, now: Timestamp) -> Record {
         let old = self.observed.clone().unwrap_or_default();
         let is_holder = old.holder == self.identity;
@@ -351,7 +355,7 @@ impl Elector {
         }
     }
 
-    /// Builds the Lease contents that release it, so that a standby can take over at once. Returns
+    /// Builds the record that releases the Lease, so that a standby can take over at once. Returns
     /// `None` unless this replica leads.
     pub fn release(&self, now: Timestamp) -> Option<Record> {
         if !self.is_leader() {

@@ -80,7 +80,8 @@ impl Observed {
         sizes.into_iter().max().unwrap_or_default()
     }
 
-    /// Completes the snapshot by computing the target revision of a DisaggregatedSet.
+    /// Completes the snapshot. For a DisaggregatedSet, this computes the revision of the templates
+    /// in its spec.
     pub fn into_snapshot(mut self) -> Snapshot {
         if let Snapshot::DisaggregatedSet(snapshot) = &mut self.0 {
             disaggregatedset::resolve_target(Arc::make_mut(snapshot));
@@ -143,7 +144,8 @@ pub struct Reconcile {
     plan_outcome: Option<Outcome>,
     /// The last server-side apply of the leader StatefulSet or Deployment, if it is known.
     applied: Option<Applied>,
-    /// The hashes of the leader templates that need no further write after this reconcile.
+    /// The hashes of the desired and the stored leader template, if this reconcile wrote the
+    /// template successfully.
     settled_templates: Option<TemplateHashes>,
     /// The failed write that the status of a LeaderWorkerSet reports.
     reported_write: Option<ReportedWrite>,
@@ -210,10 +212,10 @@ impl Reconcile {
         NextAction::PlanStatus
     }
 
-    /// Plans the status writes from the snapshot and the responses to the plan.
+    /// Plans the status writes from the snapshot and the responses to the plan's requests.
     ///
-    /// `create_failure` explains a missing child of a LeaderWorkerSet. The caller supplies it
-    /// because it comes from events, which are not cached.
+    /// `create_failure` says why a pod, worker StatefulSet or Service of a LeaderWorkerSet could
+    /// not be created. The caller supplies it because it comes from events, which are not cached.
     pub fn plan_status(&mut self, create_failure: Option<CreateFailure>) {
         let outcome = self.executor.outcome();
         let steps = match &mut self.planned {
@@ -274,7 +276,7 @@ pub struct Completed {
     /// The writes that the cache must observe before the key is reconciled again.
     pub written: Vec<Written>,
     /// Whether every step succeeded. Only then does the cache forget the group's [deleted
-    /// pods](crate::cache::Tombstone).
+    /// pods](crate::cache::Tombstone), so that a retry can still handle their deletion.
     pub all_steps_succeeded: bool,
     pub(super) planned: Planned,
     pub(super) applied: Option<Applied>,

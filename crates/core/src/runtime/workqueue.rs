@@ -22,8 +22,8 @@ use crate::plan::outcome::{ErrorKind, Outcome};
 const BASE_DELAY: Duration = Duration::from_millis(5);
 /// Initial delay after a rejected request, which is unlikely to succeed until something changes.
 const BASE_DELAY_REJECTED: Duration = Duration::from_secs(30);
-/// Maximum delay of a backoff or a `Retry-After`. It is short because no watch event reports that a
-/// failing webhook has recovered, so a group can stay down this much longer.
+/// Maximum delay of a backoff or a `Retry-After`. It is short because only a retry discovers that a
+/// failing webhook has recovered, and a group may be down until then.
 const MAX_DELAY: Duration = Duration::from_secs(60);
 /// Retry delay while an object with another owner has a name that the reconcile needs.
 const NAME_TAKEN_DELAY: Duration = Duration::from_secs(30);
@@ -228,7 +228,8 @@ impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
         Some(WorkItem { key, waited })
     }
 
-    /// Delays triggers of the running `key` until `duration` has passed.
+    /// Starts a cooldown for the running `key`: triggers within `duration` take effect only once it
+    /// has passed.
     pub fn cooldown(&mut self, key: &K, duration: Duration, now: Duration) {
         let entry = self.entry(key);
         let cooldown = if duration.is_zero() {
@@ -379,9 +380,9 @@ impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
 /// Returns the delay before retrying a request that has been failing for `failing_for`.
 ///
 /// For most errors, the delay is an initial value plus `failing_for`. After a server error, that
-/// gives 5 ms, 10 ms, 20 ms and so on. Attempts are not counted, so a burst of triggers does not
-/// cause a long delay. A request in a terminating namespace is not retried, because its objects are
-/// about to be deleted.
+/// gives 5 ms, 10 ms, 20 ms and so on. The delay grows with time rather than with attempts, so that
+/// many quick attempts do not inflate it. Returns `None` in a terminating namespace, whose objects
+/// are about to be deleted.
 fn retry_delay(
     kind: ErrorKind,
     requested: Option<Duration>,

@@ -20,8 +20,9 @@ pub const AVAILABLE: &str = "Available";
 pub const PROGRESSING: &str = "Progressing";
 /// A LeaderWorkerSet has groups that its rollout has yet to replace.
 pub const UPDATE_IN_PROGRESS: &str = "UpdateInProgress";
-/// The desired state is not reached yet. Absent while [`STALLED`] is present, because kstatus
-/// reads only the first of the two.
+/// The desired state is not reached yet. This condition is removed while [`STALLED`] is present,
+/// because kstatus (used by Helm and Flux) reads only the first of the two and could miss
+/// `Stalled`.
 pub const RECONCILING: &str = "Reconciling";
 /// The desired state cannot be reached without user intervention. Tools may fail a release on it,
 /// so this is not for errors that a retry can resolve.
@@ -34,9 +35,10 @@ pub const ROLLOUT_PAUSED: &str = "RolloutPaused";
 pub const FAILED_CREATE: &str = "FailedCreate";
 /// Pods are on nodes that are not ready.
 pub const NODE_LOST: &str = "NodeLost";
-/// A pod is [stuck](crate::cache::Cache::stuck_at) for another reason than a lost node.
+/// A pod is [stuck terminating](crate::cache::Cache::stuck_at), and the cause is not a lost node.
 pub const PODS_STUCK: &str = "PodsStuck";
-/// The reason of [`PODS_STUCK`] if an Ordinal group needs the name of that pod.
+/// The reason of [`PODS_STUCK`] if the stuck pod's replacement needs the same name, and so cannot
+/// be created. This happens only with `groupIdentity: Ordinal`.
 pub const REPLACEMENT_BLOCKED: &str = "ReplacementBlocked";
 /// A pod cannot start, or groups keep crashing. The reason names the cause, such as `CrashLoop`.
 pub const PODS_FAILING: &str = "PodsFailing";
@@ -47,7 +49,8 @@ pub const WORKERS_NOT_READY: &str = "WorkersNotReady";
 pub const PODS_WAITING: &str = "PodsWaiting";
 /// Groups have exceeded `unreadyDeadlineSeconds`, and wait in a queue to be recreated.
 pub const RECREATION_DELAYED: &str = "RecreationDelayed";
-/// The reason of [`RECONCILING`] while the start of a rollout waits for a surge eviction.
+/// The reason of [`RECONCILING`] while a rollout cannot start yet, because the set is still
+/// replacing a group that is being evicted.
 pub const WAITING_FOR_SURGE_EVICTION: &str = "WaitingForSurgeEviction";
 /// The reason of [`PROGRESSING`] while the scheduler cannot place a pod.
 pub const UNSCHEDULABLE: &str = "GroupUnschedulable";
@@ -136,8 +139,9 @@ pub(crate) const NOT_READY_IN_TIME: &str = "NotReadyInTime";
 pub(crate) const RESTART_TO_REPLACE: &str = "The old revision began to fail after the new template \
     was applied; if that template repairs it, run `kubectl lws rollout restart`";
 
-/// Returns an event if the set's rollout has just begun to wait for a surge eviction. `stored` and
-/// `conditions` are the set's conditions before and after the status update.
+/// Returns an event if the set's rollout has just begun to wait until a group that is being evicted
+/// has been replaced. `stored` and `conditions` are the set's conditions before and after the
+/// status update.
 pub(crate) fn surge_eviction_wait_event(
     set: impl Into<Reference>,
     stored: &[Condition],

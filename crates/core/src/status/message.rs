@@ -19,7 +19,8 @@ pub fn conditional_remedy(message: &str) -> Option<&str> {
     last.starts_with("If ").then_some(last)
 }
 
-/// Formats the advice to raise `maxUnavailable` of a role or sub-role.
+/// Formats the end of the advice "raise maxUnavailable of `unit` to `value`". `unit` names a role
+/// or sub-role.
 pub(crate) fn max_unavailable_advice(unit: &str, value: u64) -> String {
     format!("maxUnavailable of {unit} to {value}")
 }
@@ -38,8 +39,8 @@ pub(crate) fn advises_rollout_in_place(message: &str) -> bool {
         || message.contains("maxUnavailable of at least 1")
 }
 
-/// Appends `detail` to `message`, unless the result would exceed [`MAX_SENTENCES`]. Pass only a
-/// detail that is also reported elsewhere.
+/// Appends `detail` to `message`, unless the result would exceed [`MAX_SENTENCES`]. Because
+/// `detail` may be dropped, the caller must also report it elsewhere.
 pub(crate) fn with_detail(message: &str, detail: &str) -> String {
     if sentences(message) + sentences(detail) > MAX_SENTENCES {
         return message.to_owned();
@@ -48,7 +49,7 @@ pub(crate) fn with_detail(message: &str, detail: &str) -> String {
 }
 
 /// Joins a short `effect` and its `cause` into one message. If `cause` already has
-/// [`MAX_SENTENCES`], `effect` becomes part of its first sentence.
+/// [`MAX_SENTENCES`] sentences, `effect` is merged into the first one.
 pub(crate) fn with_effect(effect: &str, cause: &str) -> String {
     if sentences(cause) < MAX_SENTENCES {
         return format!("{effect}. {cause}");

@@ -183,10 +183,11 @@ pub(crate) fn reclaims_patch(reclaims: Option<&ReclaimStatus>) -> Value {
     status_patch(json!({"reclaims": reclaims}))
 }
 
-/// Builds the write that merges `status` into the set that stores the node failures of `log`.
+/// Builds the write that merges `status` into the status of the set that stores `log`, the list of
+/// node failures.
 ///
 /// The group controller and the capacity controller both add failures. Each failure has its own map
-/// key, so the write needs no resourceVersion, and a repeated write adds nothing.
+/// key, so they cannot overwrite each other, and the write needs no resourceVersion.
 pub(crate) fn patch_failure_log(log: &FailureLog, status: Value) -> Intent {
     let same_object = Precondition {
         uid: log.uid.clone(),

@@ -22,13 +22,14 @@ pub const DEADLINE_EXCEEDED: &str = "ProgressDeadlineExceeded";
 /// The observed state of a rollout. All numbers count groups.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ObservedRollout {
-    /// Identifies what is rolled out, such as a revision. A new target restarts the deadline.
+    /// Identifies what is rolled out, such as a revision. When this value changes, the progress
+    /// deadline starts again.
     pub target: String,
     /// Desired groups, without surge. A change means that the set was scaled.
     pub replicas: u32,
     /// Groups that remain to be replaced.
     pub outdated: u32,
-    /// Groups of the target revision.
+    /// Groups that have the revision which is being rolled out.
     pub updated: u32,
     /// Updated groups that are ready.
     pub ready: u32,
@@ -91,15 +92,16 @@ impl ObservedRollout {
         let ready = best.ready.max(current.ready);
         if has_progressed {
             return RolloutProgress {
-                // If `replicas` has just changed, the groups that will be created or removed for it
-                // must not count as progress.
+                // Remember that `replicas` has just changed. Creating or removing groups for that
+                // scaling must not count as rollout progress later.
                 scaled: is_resized,
                 ready,
                 ..current
             };
         }
-        // After scaling, reset the best count of available groups, because a scale-down can lower
-        // it. Replacing the next old group then counts as progress, even below the earlier count.
+        // After scaling, store the current number of available groups instead of the highest so
+        // far. A scale-down may have put the highest number out of reach, and later progress would
+        // then go unnoticed.
         let available = if is_scaled && self.outdated > 0 {
             current.available
         } else {
@@ -154,8 +156,8 @@ pub fn exceeded(
 
 /// Sets `Progressing` to false with `detail`. Returns whether the reason is new.
 ///
-/// Call it instead of setting the ordinary `Progressing` condition. Setting both would change the
-/// transition time in every reconcile.
+/// Do not also set `Progressing` to its usual value in the same reconcile. The status would flip
+/// twice, which would change the transition time in every reconcile.
 pub fn set_not_progressing(
     conditions: &mut Vec<Condition>,
     detail: &ConditionDetail,

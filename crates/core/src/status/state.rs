@@ -28,8 +28,8 @@ pub(crate) enum SetState {
     PodsStuck,
     Unschedulable,
     ReplicaFailure,
-    /// The set was available before, but can now answer no request. Used if the set is stalled, or
-    /// if no more specific cause is known.
+    /// The set was available before, but can now answer no request. A more specific cause is
+    /// reported instead if one is known, unless the set is also stalled.
     NotServing,
     SurgeEviction,
     Paused,
@@ -62,23 +62,25 @@ impl From<&Cause> for SetState {
 pub(crate) struct SetFacts<'a> {
     /// Whether the spec asks for 0 groups.
     pub is_scaled_to_zero: bool,
-    /// Whether the set can answer requests: it has a ready group, or one for each role of a
-    /// revision.
+    /// Whether the set can answer requests. A LeaderWorkerSet needs a ready group, and a
+    /// DisaggregatedSet needs a ready group for each role of one revision.
     pub is_serving: bool,
-    /// Whether the set has so far been `Available` only while it had 0 replicas.
+    /// Whether the set is starting its first groups. Its `Available` condition may have been true
+    /// before, but only because it had 0 replicas.
     pub is_first_start: bool,
     /// Whether a rollout is in progress.
     pub is_rolling_out: bool,
-    /// Whether the set is available only because a surge group stands in for an evicted group,
-    /// whose replacement is failing or delays another eviction.
+    /// Whether to report the set's problems although it is `Available`. That is the case if it
+    /// relies on a temporary (surge) group after an eviction, and either its pods are failing or
+    /// another eviction is waiting.
     pub awaits_returning_group: bool,
-    /// The state and message of a DisaggregatedSet's child that waits for the replacement of an
-    /// evicted group.
+    /// For a DisaggregatedSet: the state and message of one of its LeaderWorkerSets that waits for
+    /// the replacement of an evicted group.
     pub cause_of_child: Option<(SetState, &'a str)>,
     /// Whether a group has a pod on a lost node, and has no replacement yet.
     pub is_node_lost: bool,
-    /// The message about unschedulable groups. `None` if there are none, or the rollout replaces
-    /// them all.
+    /// The message that describes the unschedulable groups. `None` if there are none, or if the
+    /// rollout will replace all of them anyway.
     pub unschedulable: Option<&'a str>,
 }
 
@@ -112,8 +114,8 @@ impl SetFacts<'_> {
     fn state(self, conditions: &[Condition]) -> SetState {
         let is = |kind| find_true(conditions, kind).is_some();
         let is_outage = self.is_outage(conditions);
-        // Report `NotServing` in preference to `Stalled`. A stalled set can serve for days, so the
-        // user must see when it stops.
+        // Report `NotServing` in preference to `Stalled`. A set can keep serving for days with a
+        // stalled rollout, so `Stalled` would hide the start of an outage.
         if is(STALLED) && is_outage {
             SetState::NotServing
         } else if is(STALLED) {
@@ -177,8 +179,8 @@ impl SetFacts<'_> {
     fn message(self, conditions: &[Condition]) -> String {
         let cause = self.cause(conditions).map(|(_, message)| message);
         let message = match (find_true(conditions, STALLED), cause) {
-            // Replace the message of a missed deadline with a short one, because it may already
-            // quote the cause.
+            // Use a short text instead of the `Stalled` message. That message may already include
+            // `cause`, which would then appear twice.
             (Some(stalled), Some(cause)) if stalled.reason == DEADLINE_EXCEEDED => {
                 with_effect("The rollout has exceeded its progress deadline", &cause)
             }

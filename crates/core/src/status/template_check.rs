@@ -39,8 +39,8 @@ use crate::status::conditions::{ConditionDetail, STALLED, find_changed, find_tru
 pub const TEMPLATE_REJECTED: &str = "TemplateRejected";
 
 /// How long a dry run may keep failing with a possibly temporary error before the set reports
-/// `Stalled`. Helm and Flux fail a release on `Stalled`, although that release may be about to
-/// create a missing ServiceAccount or raise a quota.
+/// `Stalled`. Helm and Flux fail a release as soon as they see `Stalled`. The delay gives the
+/// release time to create a missing ServiceAccount or raise a quota.
 const ERROR_TOLERANCE: SignedDuration = SignedDuration::from_secs(30);
 
 /// The API server's refusal of a template.

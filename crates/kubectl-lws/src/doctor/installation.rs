@@ -95,7 +95,8 @@ pub struct Installation {
 }
 
 impl Installation {
-    /// Returns the default features that the configuration or the flags switch off.
+    /// Returns the features that are on by default, but that the configuration or the flags switch
+    /// off.
     pub fn disabled_features(&self) -> DisabledFeatures {
         let settings = configuration::with_flags(&self.configuration, &self.manager);
         configuration::disabled_features(&settings)
@@ -256,7 +257,8 @@ async fn dry_run_lws(client: &Client, namespace: &str) -> DryRunResult {
         "spec": {"leaderWorkerTemplate": {"workerTemplate": template}},
     });
     let api: Api<LeaderWorkerSet> = Api::namespaced(client.clone(), namespace);
-    // Only the webhook defaults this field. The CRD does not.
+    // If the result has `networkConfig`, the webhook ran, because the CRD has no default for that
+    // field.
     dry_run(api, lws, |lws| lws.spec.network_config.is_some()).await
 }
 

@@ -24,8 +24,8 @@ pub async fn checks(cluster: &Cluster) -> Vec<Check> {
 }
 
 fn check(ds: &DynamicObject) -> Option<Check> {
-    // Skip a set that records a hash version. Later upstream versions write it, and so does lws at
-    // the set's first rollout, so that set already uses the new defaults.
+    // Skip a set with the `revision-hash-version` annotation. Only lws and upstream versions with
+    // the new rollout defaults write it, so the set already uses those defaults.
     if state::has_hash_version(&Meta::all(&ds.metadata)) {
         return None;
     }
@@ -50,8 +50,9 @@ fn check(ds: &DynamicObject) -> Option<Check> {
     Some(Check::warning(AREA, found).advise(ADVICE))
 }
 
-/// Returns whether the limits of a role are absent or equal to their defaults. Once the new CRD is
-/// installed, the API server fills in the defaults whenever the set is read.
+/// Returns whether a role's `maxSurge` and `maxUnavailable` are absent or have lws's defaults. The
+/// two cases look the same once lws's CRD is installed, because the API server fills in defaults on
+/// every read.
 fn has_default_limits(spec: &Value) -> bool {
     let Some(limits) = spec.pointer("/rolloutStrategy/rollingUpdateConfiguration") else {
         return true;

@@ -35,8 +35,8 @@ use super::stored::list;
 use crate::cluster::{Cluster, Kind};
 
 const AREA: &str = "switch back";
-/// The conditions that must be cleared before switching back. Upstream would never remove them, and
-/// tools such as Helm would keep waiting.
+/// The conditions that must be cleared before switching back to the upstream controller. It would
+/// never remove them, so tools such as Helm would keep waiting for the set to become ready.
 const TRANSIENT_CONDITIONS: [&str; 9] = [
     RECONCILING,
     STALLED,
@@ -202,8 +202,8 @@ fn facts(set: &Value) -> SetFacts {
 /// Returns whether upstream v1.0.0 would compute a revision hash for `ds` that none of its children
 /// has. Upstream would then start a rollout.
 fn is_renamed(ds: &Ds, children: &[Meta]) -> bool {
-    // A set without a hash version still runs a revision from an early upstream version. Upstream
-    // keeps the old hash for that revision.
+    // Without the `revision-hash-version` annotation, the set still runs a revision from an early
+    // upstream version. Upstream keeps the hash of that revision, so it starts no rollout.
     if !state::has_hash_version(&ds.meta) {
         return false;
     }
@@ -219,7 +219,8 @@ fn describe(kind: &str, set: &DynamicObject, facts: SetFacts, release: Release) 
     let (namespace, name) = (set.namespace().unwrap_or_default(), set.name_any());
     let found = |effect: &str| format!("{kind} {namespace}/{name}: {release} {effect}");
     let warning = |effect: &str, advice: &str| Check::warning(AREA, found(effect)).advise(advice);
-    // Upstream v0.10 surges by default, but the set has our defaults stored, so it would not surge.
+    // This advice is needed even for upstream v0.10, which defaults to `maxSurge: 1`, because the
+    // set already has lws's default of 0 stored.
     let surge = "set maxSurge: 1 and maxUnavailable: 0 in each role, or the rollout stops a group \
                  before it starts one";
     let check = |outcome| match outcome {
@@ -342,8 +343,8 @@ fn in_set(set: &Value) -> Vec<Obstacle> {
     obstacles
 }
 
-/// Returns the immutable fields, with their values, that the `overrides` annotation sets or once
-/// set. Upstream ignores that annotation, so the user must copy these values into the manifest.
+/// Returns the immutable fields whose values came from the `overrides` annotation, with those
+/// values. Upstream ignores that annotation, so the user must copy the values into the manifest.
 fn values_from_overrides(set: &Value) -> BTreeSet<(&str, &str)> {
     let text = |key: &str| set.get_annotation(key).unwrap_or_default();
     let overrides = text(annotation::OVERRIDES);
@@ -368,8 +369,9 @@ fn is_hash(spec: &Value) -> bool {
     spec.get("groupIdentity").and_then(Value::as_str) == Some("Hash")
 }
 
-/// Returns whether a template lists the `group-ready` readiness gate for a pod that would never
-/// become ready under upstream. Upstream sets that condition only on Hash leaders.
+/// Returns whether the set's pods would never become ready under upstream, because a template lists
+/// the `group-ready` readiness gate. Upstream sets that condition only on leaders with
+/// `groupIdentity: Hash`.
 fn needs_group_ready(spec: &Value) -> bool {
     let has_gate = |pointer| spec.pointer(pointer).is_some_and(has_group_ready);
     has_gate("/leaderWorkerTemplate/workerTemplate")

@@ -1,5 +1,5 @@
-//! Reports the admission warnings for the stored sets. If another controller writes a set, its user
-//! never sees these warnings otherwise.
+//! Reports the admission warnings for the stored sets. Users never see these warnings if a
+//! controller writes the set for them.
 
 use kube::ResourceExt;
 use kube::api::DynamicObject;

@@ -13,7 +13,8 @@ const CONFIGURATIONS: &str = include_str!("../../../../config/webhook/configurat
 /// because administrators and cloud providers add their own.
 const COMPARED_FIELDS: [&str; 2] = ["rules", "reinvocationPolicy"];
 
-/// Warns of each webhook of this release that is missing or has other rules.
+/// Warns about each webhook that is missing, or whose rules differ from the manifests of this
+/// release.
 pub fn check(installation: &Installation) -> Check {
     let (Ok(Some(mutating)), Ok(Some(validating))) =
         (&installation.mutating, &installation.validating)

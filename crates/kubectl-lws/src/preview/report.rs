@@ -39,7 +39,7 @@ pub struct Report {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Against {
-    /// The object is new.
+    /// There is nothing to compare with, because the object is new.
     Nothing,
     /// The object in the cluster.
     LiveObject,

@@ -43,8 +43,8 @@ pub struct Arguments {
 pub struct History {
     /// The stored revisions, oldest first.
     entries: Vec<Entry>,
-    /// The templates in the current spec. If they failed the controller's dry run, they are not in
-    /// `entries`.
+    /// The templates in the current spec. They have no revision in `entries` if the API server
+    /// rejected them in the controller's dry run.
     live: Value,
     /// Groups below this index are not updated.
     partition: i32,

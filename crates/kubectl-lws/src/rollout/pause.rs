@@ -25,12 +25,14 @@ pub struct PauseState {
     name: ObjectName,
     metadata: ObjectMeta,
     pub is_paused: bool,
-    /// `None` unless the set is a LeaderWorkerSet with Ordinal identity.
+    /// The rollout partition. `None` unless the set is a LeaderWorkerSet with
+    /// `groupIdentity: Ordinal`.
     partition: Option<i32>,
 }
 
 impl PauseState {
-    /// Reads the state of a set. Fails for the child of a DisaggregatedSet.
+    /// Reads the pause settings of a set. Fails for a LeaderWorkerSet that belongs to a
+    /// DisaggregatedSet.
     pub async fn fetch(cluster: &Cluster, name: &ObjectName) -> Result<Self> {
         Ok(match name.kind {
             Kind::LeaderWorkerSet => Self::of_lws(&get_standalone_lws(cluster, name).await?),
@@ -130,7 +132,8 @@ impl PauseState {
             "resourceVersion": self.metadata.resource_version,
             "annotations": {key: value},
         });
-        // `json_patch::merge` would drop the null that removes the annotation.
+        // Insert the metadata directly, because `json_patch::merge` would drop the null that
+        // removes the pause annotation.
         if let Some(fields) = patch.as_object_mut() {
             fields.insert("metadata".to_owned(), metadata);
         }
@@ -149,8 +152,8 @@ fn name_of(kind: Kind, metadata: &ObjectMeta) -> ObjectName {
     }
 }
 
-/// Explains why a rollout replaces no group, if it is paused or has stopped after its deadline.
-/// `workload` is the metadata of the leader StatefulSet or Deployment.
+/// Explains why a rollout replaces no more groups: it is paused, or it missed
+/// `progressDeadlineSeconds`. `workload` is the metadata of the leader StatefulSet or Deployment.
 pub fn describe_stop(object: &LeaderWorkerSet, workload: Option<&Meta>) -> Option<&'static str> {
     if PauseState::of_lws(object).is_paused {
         return Some(PAUSED);

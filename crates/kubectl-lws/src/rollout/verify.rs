@@ -90,8 +90,8 @@ fn lws_shortfall(lws: &Lws, ready: usize) -> Option<String> {
     describe(ready, lws.spec.replicas(), &lws.key().name)
 }
 
-/// Compares each role's desired replicas with the ready groups of all its LeaderWorkerSets. This
-/// detects a deleted LeaderWorkerSet.
+/// Returns a message if a role has fewer ready groups than desired, summed over its
+/// LeaderWorkerSets. Unlike a check of each LeaderWorkerSet, this notices when one was deleted.
 fn role_shortfall(ds: &DisaggregatedSet, children: &[Child]) -> Option<String> {
     ds.status.as_ref()?.role_statuses.iter().find_map(|role| {
         let name = &role.total.name;
@@ -133,7 +133,7 @@ pub(crate) fn ready_groups(lws: &Lws, pods: &[Pod]) -> usize {
         .count()
 }
 
-/// Returns whether the pods with one group index include the leader of a ready group.
+/// Returns whether `pods`, which share one group index, include the leader of a ready group.
 fn is_ready(pods: &[&Pod], ignored: &IgnoredContainers) -> bool {
     pods.iter()
         .filter(|pod| pod.is_leader())

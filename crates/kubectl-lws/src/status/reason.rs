@@ -21,8 +21,8 @@ pub struct Reason {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Origin {
     Pod(Cause),
-    /// The API server rejected an object. Holds the message without the pod's name, from
-    /// [`lasting_reason`].
+    /// The API server rejected a pod or workload. Holds its message without the pod's name (see
+    /// [`lasting_reason`]), so that the same rejection of several pods is shown once.
     Denial(String),
     /// A condition with this reason and message.
     Condition(String, String),

@@ -89,13 +89,15 @@ pub fn lws(snapshot: &Snapshot) -> Vec<Reason> {
     }
     let workload = workload.map(|(_, meta)| Meta::filtered(meta));
     reasons.extend(describe_stop(&snapshot.lws, workload.as_ref()).map(Reason::from));
-    // Report only failed updates here. A failed creation is reported with the missing object.
+    // Report `ReplicaFailure` here only for a failed update. A failed creation is reported where
+    // the missing workload or pod is explained.
     if let Some(condition) = find_true(snapshot.conditions(), REPLICA_FAILURE)
         && condition.reason == "FailedUpdate"
     {
         reasons.push(Reason::of_condition(condition));
     }
-    // If a pod waits for a missing claim, skip this condition, because the pod reports that cause.
+    // Report that pods are unschedulable, unless one waits for a missing claim. That pod's own row
+    // already shows the cause.
     let lacks_claim = |pod| as_cached(pod).is_some_and(|it| it.awaited_claim.is_some());
     if let Some(condition) = find_true(snapshot.conditions(), PROGRESSING)
         && condition.reason == UNSCHEDULABLE
@@ -138,8 +140,8 @@ pub fn without_scheduler_report(message: &str) -> String {
     }
 }
 
-/// Names the groups that lws has just deleted to reclaim their capacity, or explains that
-/// reclaiming is in backoff.
+/// Names the groups that lws has just deleted to free their nodes or quota for other groups. If lws
+/// has suspended such deletions because they did not help, explains that instead.
 fn reclaiming(snapshot: &Snapshot) -> Option<String> {
     let lws = Lws::from(snapshot.lws.clone());
     let reclaimed: Vec<_> = reclaims::in_round(&lws, snapshot.now)
@@ -245,7 +247,7 @@ fn has_missing_leaders(snapshot: &Snapshot) -> bool {
     leaders < usize::try_from(snapshot.lws.spec.replicas()).unwrap_or_default()
 }
 
-/// Explains why a group is exhausted or is missing pods.
+/// Explains why a group is missing pods, or why lws has stopped recreating it.
 pub fn group(snapshot: &Snapshot, index: &str, pods: &[&Pod], size: usize) -> Vec<Reason> {
     let mut reasons = Vec::new();
     reasons.extend(worker_sts_held_by_finalizer(snapshot, index));
@@ -313,7 +315,8 @@ fn held_by_finalizer(kind: &str, meta: &ObjectMeta) -> Option<Reason> {
 fn missing_workers(snapshot: &Snapshot, leader: &model::Pod) -> Reason {
     let lws = &snapshot.lws;
     if leader.meta.is_terminating() {
-        // Only an Ordinal group is recreated under the same index. A Hash key is never reused.
+        // Say "will be recreated" only with `groupIdentity: Ordinal`. With `Hash`, a replacement
+        // gets a new key, and so appears as another group.
         let is_desired = |index| i64::from(index) < i64::from(lws.spec.replicas());
         let is_recreated = lws.metadata.deletion_timestamp.is_none()
             && lws.spec.group_identity() == GroupIdentity::Ordinal
@@ -388,8 +391,8 @@ pub fn pod(snapshot: &Snapshot, pod: &Pod) -> Option<Reason> {
     if let Some(text) = node_problem(snapshot, pod) {
         return Some(text.into());
     }
-    // Leave `NoSandbox` to the checks below, because only the pod's events distinguish a missing
-    // sandbox from an image pull.
+    // Do not report a missing pod sandbox yet. In the pod's status it looks like an image pull, so
+    // the checks below use the pod's events.
     if let Some(cause) = Cause::of(&cached)
         && cause != Cause::NoSandbox
     {
@@ -465,7 +468,8 @@ fn wait_reason<'a>(snapshot: &'a Snapshot, leader: &Pod) -> Option<&'a str> {
     events.into_iter().rfind(explains_wait)?.message.as_deref()
 }
 
-/// Returns advice for an ungated pod that has no node, and on which no scheduler has reported yet.
+/// Returns advice for a pod that has no scheduling gate and no node, and that no scheduler has
+/// considered yet.
 fn unscheduled(pod: &Pod, cached: &model::Pod) -> Option<String> {
     if cached.is_bound() || cached.phase == Phase::Failed {
         return None;

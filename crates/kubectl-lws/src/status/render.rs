@@ -14,7 +14,7 @@ pub struct View {
     /// Whether `-o wide` is set. It adds columns, keeps rows on one line, and repeats shared
     /// causes.
     pub is_wide: bool,
-    /// The columns to which messages are wrapped.
+    /// The line width at which messages are wrapped.
     pub width: usize,
     /// Whether stdout is a terminal. Only then are the rows of pods shortened to `width`.
     pub is_terminal: bool,

@@ -61,7 +61,8 @@ pub struct Report {
     /// the controller changes during every rollout.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub partition: Option<i32>,
-    /// The reason and message of the condition `SurgeEviction`.
+    /// The reason and message of the `SurgeEviction` condition, which is set while lws starts a
+    /// replacement for a group before evicting it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub surge_eviction: Option<String>,
     /// Problems that affect the whole LeaderWorkerSet.
@@ -99,7 +100,8 @@ pub struct Group {
     /// Remaining recreations under `maxGroupRestarts`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub budget_left: Option<i32>,
-    /// Whether the group is being evicted or is the surge group, during a surge eviction.
+    /// Set while lws starts a replacement for a group before evicting it. Says whether this group
+    /// is the one to be evicted or the replacement.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub surge_eviction_role: Option<SurgeEvictionRole>,
     /// Whether lws has stopped recreating the group, because of `maxGroupRestarts` or a `FailGroup`
@@ -247,8 +249,9 @@ pub fn report(snapshot: &Snapshot) -> Report {
     }
 }
 
-/// Returns the evicted groups and their surge groups, keyed by `group-index` label.
-/// `eviction_surge` is the number of surge groups that the leader workload has for evictions.
+/// Returns the groups that are to be evicted and the temporary groups that replace them, by
+/// `group-index` label. `eviction_surge` is the number of such replacements in the leader
+/// StatefulSet or Deployment.
 fn surge_eviction_roles(
     snapshot: &Snapshot,
     eviction_surge: u32,
@@ -264,7 +267,8 @@ fn surge_eviction_roles(
         GroupIdentity::Ordinal => {
             leaders.retain(|leader| index(leader).parse().is_ok_and(|it: usize| it >= desired));
         }
-        // With Hash identity, the surge groups are the newest groups beyond `replicas`.
+        // With `groupIdentity: Hash`, groups have no ordinal, so take the newest groups beyond
+        // `replicas` as the replacements.
         GroupIdentity::Hash => {
             leaders.retain(|leader| leader.metadata.deletion_timestamp.is_none());
             leaders.sort_by_key(|leader| leader.creation_timestamp());
@@ -299,11 +303,13 @@ fn pods_by_group(snapshot: &Snapshot) -> (PodsByGroup<'_>, usize) {
             groups.entry(key).or_default().push(pod);
         }
     }
-    // A Hash group has no key until its leader exists, so a missing one cannot be listed.
+    // With `groupIdentity: Hash`, a group is identified only when its leader pod is created, so
+    // groups without pods cannot be listed.
     if snapshot.lws.spec.group_identity() == GroupIdentity::Hash {
         return (groups, 0);
     }
-    // The replicas of the leader StatefulSet include surge groups.
+    // Prefer the leader StatefulSet's `replicas`, which includes groups that a rollout or an
+    // eviction adds temporarily.
     let replicas = snapshot
         .leader_sts()
         .and_then(|sts| sts.spec.replicas)

@@ -61,7 +61,7 @@ pub struct DsReport {
     /// The JSON patch that raises `maxUnavailable`, if the rollout waits for capacity.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_unavailable_patch: Option<Patch>,
-    /// Explanations of the nodes that new pods of all roles avoid after failures.
+    /// Messages that name the nodes that new pods of every role avoid, because groups failed there.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub avoided_nodes: Vec<String>,
     /// The child LeaderWorkerSets.
@@ -150,8 +150,9 @@ fn reason(
             return Some(without_scheduler_report(&failure.message));
         }
     }
-    // Show only the advice from the `Progressing` message. The children report why they wait, but
-    // only the DisaggregatedSet knows which rollout limits to raise.
+    // Show only the advice from the `Progressing` message. The LeaderWorkerSets already report why
+    // the rollout waits, but only the DisaggregatedSet knows whether to raise `maxSurge` or
+    // `maxUnavailable`.
     if let Some(progressing) = find_true(conditions, PROGRESSING)
         && let Some(remedy) = conditional_remedy(&progressing.message)
     {

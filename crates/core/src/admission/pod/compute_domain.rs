@@ -12,8 +12,8 @@ use crate::resources::compute_domain::add_claim;
 /// ComputeDomain. If a whole slice shares the ComputeDomain, the pod template already has the
 /// claim.
 pub(super) fn join(pod: &mut SubmittedPod<'_>, support: DomainSupport, random: u128) {
-    // Name no ComputeDomain if the feature gate is off. Nothing would create it, so the pod would
-    // never start.
+    // If the feature gate is off, assign no ComputeDomain to the leader. Nothing would create that
+    // ComputeDomain, so the pod would never start.
     if pod.role == MemberRole::Leader && support != DomainSupport::Disabled {
         name_domain(pod, random);
     }
@@ -28,9 +28,9 @@ pub(super) fn join(pod: &mut SubmittedPod<'_>, support: DomainSupport, random: u
     }
 }
 
-/// Generates a ComputeDomain name for a leader whose template requests one, even if only the
-/// workers have GPUs. A leader that is restored from a backup keeps its name, which its workers
-/// share.
+/// Generates a ComputeDomain name for a leader whose template requests a ComputeDomain, even if
+/// only the workers have GPUs. A leader restored from a backup keeps its old ComputeDomain name,
+/// because its workers use that too.
 fn name_domain(leader: &mut SubmittedPod<'_>, random: u128) {
     let Some(prefix) = compute_domain::prefix(&leader.json) else {
         return;

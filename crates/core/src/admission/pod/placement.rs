@@ -29,18 +29,16 @@ pub(super) enum Colocation {
     /// The pod is a leader that is scheduled first. Its workers are then created with a node
     /// selector for its topology domain.
     ///
-    /// The leader gets no affinity term for its group, because that would disable its existing
-    /// terms. The scheduler looks for a pod that matches *all* required terms, and no pod has the
-    /// key of a new group yet. The leader would be placed anywhere if it matched its own terms, and
-    /// otherwise nowhere.
+    /// The leader gets no affinity term for its group, because that would break its existing
+    /// required terms. The scheduler looks for one pod that matches *all* terms, and a new group
+    /// has no such pod yet. It would then place the leader on any node, or on none.
     Followed,
 }
 
 impl Colocation {
-    /// Returns `Followed` if the workers follow the leader to its topology domain and the leader
-    /// already has required pod affinity. Call it before adding the terms for exclusive placement.
-    /// [`leader_topology`](crate::resources::affinity::leader_topology) defines when workers
-    /// follow.
+    /// Returns `Followed` if the leader already has required pod affinity and its workers will be
+    /// [pinned to its topology domain](crate::resources::affinity::leader_topology). Otherwise
+    /// returns `Affinity`. Call it before adding the terms for exclusive placement.
     pub(super) fn of_leader(leader: &SubmittedPod<'_>) -> Self {
         let is_followed = state::exclusive_topology(leader).is_some()
             || (slice_topology(&leader.json).is_some()
@@ -100,9 +98,9 @@ pub(super) fn add_exclusive_terms(
     }
     match colocation {
         Colocation::Affinity => pod.push(&["spec", "affinity", "podAffinity", REQUIRED], together),
-        // Require the node label only if the key is valid. The key is copied into every node
-        // selector term, so its length must be bounded. With an invalid key, the API server rejects
-        // the pod anyway.
+        // Require the node label only if the topology key is valid, because an overlong key would
+        // be copied into every node selector term. The API server rejects a pod with an invalid key
+        // anyway.
         Colocation::Followed if is_qualified_name(&topology) => require_node_label(pod, &topology),
         Colocation::Followed => {}
     }

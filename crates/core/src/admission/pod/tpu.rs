@@ -174,7 +174,8 @@ fn slice<'d>(pod: &'d SubmittedPod<'_>, first: i64, last: i64) -> Result<TpuSlic
 }
 
 impl TpuSlice<'_> {
-    /// Checks the size of the host and address lists before they are built.
+    /// Denies the pod if the TPU host and address lists would make it too large. Call it before
+    /// building the lists.
     ///
     /// Both lists have an entry per host and container, and every container gets both lists.
     fn check_size(
@@ -182,7 +183,8 @@ impl TpuSlice<'_> {
         pod: &SubmittedPod<'_>,
         containers: &[TpuContainer<'_>],
     ) -> Result<(), Denial> {
-        // Count at least one host, because `base` is copied even if the lists are empty.
+        // Count at least one host, because the leader's name (`base`) is copied into a variable
+        // even if the host lists are empty.
         let hosts = self
             .last
             .saturating_sub(self.first)

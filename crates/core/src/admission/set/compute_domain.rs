@@ -1,8 +1,8 @@
 //! Admits the annotations that request [ComputeDomains](ComputeDomain).
 //!
-//! A stored set may have any value, so every rule is ratcheted: an update is denied only for errors
-//! that it adds. A role has its annotations and templates in the same places as a LeaderWorkerSet,
-//! so the same functions check both as JSON.
+//! A stored set may already have invalid values, so an update is denied only for errors that it
+//! adds. The same functions check a LeaderWorkerSet and a DisaggregatedSet role, because their JSON
+//! has the same layout.
 
 use std::collections::BTreeSet;
 
@@ -115,8 +115,8 @@ fn check_role(at: &str, ds: &Value, role: &Value, support: DomainSupport, errors
         );
         errors.forbidden(path(at, PER_GROUP), detail);
     }
-    // Reserve the claim name even in a role without a ComputeDomain. The controller would mistake a
-    // claim of that name in a child LeaderWorkerSet for its own.
+    // Reserve the name of the ComputeDomain claim even in a role without a ComputeDomain. The
+    // controller would mistake a user's claim of that name for one that lws added.
     let has_domain = shares_slice_domain || is_per_group(role);
     check_templates(at, role, has_domain, true, errors);
 }
@@ -239,7 +239,7 @@ fn check_template_annotations(
     }
 }
 
-/// Warns that the stored annotation `key` has no effect if the feature gate is off.
+/// If the feature gate `AutoComputeDomain` is off, warns that the annotation `key` has no effect.
 fn warn_if_disabled(key: &str, support: DomainSupport, errors: &mut ErrorList) {
     if support == DomainSupport::Disabled {
         errors.warn(format!(

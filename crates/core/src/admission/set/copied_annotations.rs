@@ -30,11 +30,11 @@ const NOT_FOR_ROLES: [&str; 3] = [
     ds_annotation::PAUSED,
 ];
 
-/// Removes set-level annotations from the pod templates and roles of either kind of set. Returns a
-/// warning for each annotation that was only in a pod template.
+/// Removes the annotations that belong on a set from its pod templates and roles. Returns a warning
+/// for each annotation that was only in a pod template.
 ///
-/// An annotation that is already stored, for example by upstream, keeps its stored value, because
-/// removing it would start a rollout.
+/// If the stored template already has the annotation, the stored value stays, because removing it
+/// would start a rollout.
 pub(super) fn remove(set: &mut Value, old: Option<&Value>) -> Vec<String> {
     let old = old.unwrap_or(&Value::Null);
     let on_set: Vec<&str> = NOT_FOR_TEMPLATES
@@ -42,8 +42,8 @@ pub(super) fn remove(set: &mut Value, old: Option<&Value>) -> Vec<String> {
         .filter(|key| set.get_annotation(key).is_some())
         .collect();
     let mut keys = NOT_FOR_TEMPLATES.to_vec();
-    // `change-cause` belongs to Kubernetes, so remove it from the templates only if the set has it
-    // too.
+    // `change-cause` is a Kubernetes annotation that users may put in a template on purpose. Remove
+    // it only if the set has it too, which suggests a copy.
     if [&*set, old].map(|it| it.get_annotation(annotation::CHANGE_CAUSE)) != [None; 2] {
         keys.push(annotation::CHANGE_CAUSE);
     }

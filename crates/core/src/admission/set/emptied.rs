@@ -15,21 +15,22 @@ use serde_json::{Value, json};
 /// The maximum number of warnings, which bounds the size of the response.
 const MAX_WARNINGS: usize = 10;
 
-/// The response to an update that has emptied objects.
+/// The webhook's response to a server-side apply that left `null` in place of objects in the spec.
 #[derive(Debug)]
 pub struct KeptObjects {
     /// The patch operation, which replaces the whole spec.
     pub operation: PatchOperation,
-    /// One warning for each restored object. A manifest with `null` causes the same request as one
-    /// with `{}`, and its author may have meant to remove the object.
+    /// One warning for each `null` that was replaced with `{}`, because the manifest's author may
+    /// have meant to remove the object. Admission cannot tell a manifest with `null` from one with
+    /// `{}`.
     pub warnings: Vec<String>,
 }
 
 /// Replaces each `null` in the spec of either kind of set with `{}`, if the `old` spec has a
 /// non-empty object at that path. Returns `None` if nothing is replaced.
 ///
-/// Any other `null` comes from the manifest. It is left for the schema to reject, so that it never
-/// enables a policy.
+/// Any other `null` was written in the manifest, and is left for the schema to reject. Replacing it
+/// with `{}` could enable a policy.
 pub fn keep_objects(new: &Value, old: &Value) -> Option<KeptObjects> {
     let mut spec = new.get("spec")?.clone();
     let mut warnings = Vec::new();

@@ -174,7 +174,7 @@ fn check_pods(lws: &LwsView<'_>, errors: &mut ErrorList) {
     warnings::check(lws, errors);
 }
 
-/// The state of a DisaggregatedSet role that selects which rules apply to it.
+/// The facts about a DisaggregatedSet role that decide which validation rules apply to it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RoleContext<'a> {
     /// Whether the update changes only `spec.replicas`, so that the existing LeaderWorkerSets are
@@ -207,9 +207,9 @@ pub(super) fn validate_role(lws: &LwsView<'_>, context: RoleContext<'_>) -> Erro
     restarts::check(lws.template(), &mut errors);
     kueue::check_identity(lws, &mut errors);
     identity::check(lws, &mut errors);
-    // Any change other than scaling creates a LeaderWorkerSet, which must pass every rule. For a
-    // role that is only scaled, pass the role as its own old version, so that `ratchet` reports
-    // only warnings.
+    // Any change to a role other than scaling creates a LeaderWorkerSet, which must pass every
+    // rule. If the role is only scaled, compare it with itself: `ratchet` then drops all errors as
+    // pre-existing, and keeps the warnings.
     let old = if context.is_only_scaled {
         Some(lws)
     } else {

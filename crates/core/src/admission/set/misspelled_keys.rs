@@ -13,8 +13,8 @@ use crate::model::ErrorList;
 use crate::model::json::raw;
 
 const LWS_DOMAIN: &str = "leaderworkerset.sigs.k8s.io";
-/// The key domains of lws. Each entry has a first DNS label that users may write, the number of
-/// typos to detect in that label, and the correct domain.
+/// Rules for detecting a misspelled domain in a label or annotation key: the domain's first DNS
+/// label, the number of typos to tolerate in it, and the correct domain.
 const KINDS: [(&str, usize, &str); 3] = [
     ("leaderworkerset", 3, LWS_DOMAIN),
     ("lws", 0, LWS_DOMAIN),
@@ -22,8 +22,8 @@ const KINDS: [(&str, usize, &str); 3] = [
 ];
 /// The maximum edit distance at which a whole domain counts as misspelled.
 const MAX_TYPOS: usize = 2;
-/// The keys that users set or refer to. Only names with one typo are detected, because two typos
-/// would match other valid keys.
+/// The label and annotation keys that users set or refer to. A name counts as a misspelling if it
+/// has one typo, because two typos could match another valid key.
 const KEYS: [&str; 23] = [
     GROUP_READY,
     label::NAME,
@@ -90,8 +90,8 @@ struct Search {
 }
 
 impl Search {
-    /// Searches `value`, which is the value or a list item of `field`. `step` is appended to the
-    /// current path meanwhile.
+    /// Searches `value` for misspelled keys. `field` is the name of the field that contains
+    /// `value`, and `step` is its segment of the field path.
     fn visit(&mut self, step: &str, field: &str, value: &Value) {
         let parent_length = self.path.len();
         self.path.push_str(step);
@@ -130,7 +130,8 @@ impl Search {
     }
 }
 
-/// Returns the key that a field of a gate, a selector or the downward API refers to.
+/// Returns the lws key that `text` may refer to, if `field` belongs to a readiness or scheduling
+/// gate, a selector or the downward API.
 fn referenced_key<'a>(field: &str, text: &'a str) -> Option<&'a str> {
     match field {
         "conditionType" | "name" | "key" | "matchLabelKeys" | "mismatchLabelKeys" => Some(text),

@@ -42,8 +42,8 @@ pub(super) fn apply(
     let new = match read(kind, set) {
         Ok(overrides) => overrides,
         Err(errors) if is_changed => return Err(errors),
-        // Only warn of an invalid stored annotation, so that the set stays editable. Upstream
-        // accepts any text there.
+        // If the invalid annotation is already stored, only warn, so that the set stays editable.
+        // The upstream controller does not validate this annotation.
         Err(errors) => return Ok(vec![format!("the overrides are ignored: {errors}")]),
     };
     let mut warnings = Vec::new();
@@ -53,9 +53,9 @@ pub(super) fn apply(
         warnings.extend(removal::reset(set, &previous, &new, field_manager));
         previously_chosen = previous.at_creation;
     }
-    // Warn if the overrides undo a direct edit of the spec. Do not warn if the client sends a
-    // manifest, which is expected to lack the overridden values. A manifest has no UID, unless
-    // client-side apply turned it into a patch.
+    // Warn if the `overrides` annotation undoes a direct edit of the spec. Do not warn if the
+    // client sends a whole manifest, which is expected to lack the overridden values. Such a
+    // request has no UID, or comes from client-side apply.
     // Test: `client_side_apply_of_a_manifest_gets_no_warning`.
     let is_edit = !is_changed
         && field_manager != CLIENT_SIDE_APPLY

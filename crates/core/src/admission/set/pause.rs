@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::model::ErrorList;
 use crate::model::json::raw;
 
-/// Validates the `paused` annotations that a request adds to a LeaderWorkerSet, or changes.
+/// Validates the `paused` annotations of a LeaderWorkerSet, if the request adds or changes them.
 pub(super) fn check_lws(new: &Value, old: Option<&Value>, errors: &mut ErrorList) {
     let key = annotation::PAUSED;
     check(key, ds_annotation::PAUSED, new, old, errors);
@@ -22,13 +22,13 @@ pub(super) fn check_lws(new: &Value, old: Option<&Value>, errors: &mut ErrorList
     }
 }
 
-/// Validates the `paused` annotations that a request adds to a DisaggregatedSet, or changes.
+/// Validates the `paused` annotations of a DisaggregatedSet, if the request adds or changes them.
 pub(super) fn check_ds(new: &Value, old: Option<&Value>, errors: &mut ErrorList) {
     check(ds_annotation::PAUSED, annotation::PAUSED, new, old, errors);
 }
 
-/// Denies the `paused` annotation of either kind in the `annotations` of a role, which are at
-/// `path`.
+/// Denies a `paused` annotation on a role, because only a whole set can be paused. `path` is the
+/// field path of the role's `annotations`.
 pub(super) fn check_role(
     path: &str,
     annotations: &BTreeMap<String, String>,
@@ -45,8 +45,9 @@ pub(super) fn check_role(
     }
 }
 
-/// Denies a value of the annotation `key` other than `true` or `false`. `other` is the key for the
-/// other kind of set. It only gets a warning, because tools copy annotations between objects.
+/// Requires the annotation `key` to be `true` or `false`. `other` is the `paused` key of the other
+/// kind of set. Using that key only causes a warning, because tools copy annotations between
+/// objects.
 fn check(key: &str, other: &str, new: &Value, old: Option<&Value>, errors: &mut ErrorList) {
     if let Some(value) = changed(key, new, old)
         && !matches!(value.as_str(), Some("true" | "false"))

@@ -4,8 +4,9 @@
 //! Without this module, applying the manifest could remove the annotation and start another
 //! rollout.
 //!
-//! The time also stays when the update changes the templates. Reverting a bad image then returns to
-//! the revision that the old groups run. Only `kubectl lws rollout undo` can remove the time.
+//! The annotation also stays when an update changes the templates. Reverting a bad image then
+//! restores exactly the template of the old groups, so they need no restart. Only
+//! `kubectl lws rollout undo` can remove the annotation.
 
 use std::iter;
 
@@ -33,17 +34,18 @@ pub fn next(set: &Value, now: Timestamp) -> Timestamp {
 /// The handling of a restart time that is earlier than the stored one.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum EarlierTime {
-    /// Keep the stored time, because the earlier time would be the only reason for a rollout.
+    /// Keep the stored time. Nothing else in the update starts a rollout, and an earlier time alone
+    /// must not restart the groups.
     Ignore,
-    /// Store the earlier time. The update starts a rollout anyway, and may revert a manifest change
-    /// that included a new time.
+    /// Accept the earlier time, because the update starts a rollout anyway. The user may be
+    /// reverting a manifest change that also set `restartedAt`.
     // Test: `revert_of_a_change_with_its_own_time_returns_to_the_earlier_revision`.
     Accept,
 }
 
-/// Copies the stored `restartedAt` time into each pod template that omits it. If a template has an
-/// earlier time and nothing else in the update starts a rollout, also replaces that time and
-/// returns a warning.
+/// Copies the stored `restartedAt` time into each pod template that omits it. Also replaces a time
+/// that is earlier than the stored one, and returns a warning, unless the update starts a rollout
+/// anyway.
 pub(super) fn keep(set: &mut Value, old: &Value) -> Option<String> {
     if is_undo(set, old) {
         return None;
@@ -72,16 +74,20 @@ pub(super) fn keep(set: &mut Value, old: &Value) -> Option<String> {
 }
 
 /// Returns whether the update comes from `kubectl lws rollout undo`, which sets the
-/// `undone-version` annotation to the stored resourceVersion. The annotation stays on the set, so
-/// that the webhook can be reinvoked, but matches no later version.
+/// `undone-version` annotation to the stored resourceVersion.
+///
+/// The annotation is not removed, because a reinvoked webhook must see it too. Later updates ignore
+/// it, because their resourceVersion differs.
 fn is_undo(set: &Value, old: &Value) -> bool {
     set.get_annotation(UNDONE_VERSION)
         .is_some_and(|version| raw(old, "/metadata/resourceVersion") == version)
 }
 
 /// Returns a pod template of `set` if all templates have the same `restartedAt` time, and otherwise
-/// null. A new role or leader template inherits that time, so that adding a removed one back
-/// returns to the earlier revision.
+/// null.
+///
+/// A newly added role or leader template inherits that time. Removing a role and adding it back
+/// therefore restores the same revision.
 // Test: `revert_of_a_change_returns_to_the_restarted_revision`.
 fn common_template(set: &Value) -> &Value {
     let first = templates(set).next().unwrap_or(&Value::Null);
@@ -91,8 +97,8 @@ fn common_template(set: &Value) -> &Value {
     &Value::Null
 }
 
-/// Restores the `stored` restart time in the pod templates of a LeaderWorkerSet or role. Returns
-/// whether an earlier time was replaced.
+/// Restores the `stored` `restartedAt` time in the pod templates of a LeaderWorkerSet or role.
+/// Returns whether this overwrote a submitted time that was earlier than the stored one.
 fn keep_in_templates(
     owner: &mut Value,
     stored: &Value,

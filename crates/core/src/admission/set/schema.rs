@@ -22,7 +22,7 @@ use crate::model::FieldErrorType::{Duplicate, Invalid, Required, TooFew, TooMany
 pub struct Violations {
     /// The paths of the fields that the schema does not describe.
     pub unknown: Vec<String>,
-    /// The errors in the other fields.
+    /// The validation errors of the fields that the schema describes.
     pub errors: Vec<FieldError>,
 }
 
@@ -63,7 +63,7 @@ impl Violations {
             let path = child_path(path, name);
             match (path.as_str(), field_schema(schema, name)) {
                 ("metadata", Some(_)) => self.check_metadata(field),
-                // Report unknown fields in the status but no invalid values, as the API server
+                // In `status`, report unknown fields but ignore invalid values, as the API server
                 // does.
                 ("status", Some(schema)) => {
                     let before = self.errors.len();

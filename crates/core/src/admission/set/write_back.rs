@@ -31,8 +31,8 @@ const DELIBERATE_MANAGERS: [&str; 4] = [
 pub struct RestoredState {
     /// The JSON patch that restores the annotations. It is empty if none is missing.
     pub patch: Patch,
-    /// A warning that the annotations were kept. The client may have meant to remove them, but
-    /// admission cannot distinguish that from an accidental omission.
+    /// A warning that the omitted state annotations were restored. The client may have meant to
+    /// remove them, but admission cannot tell.
     pub warning: Option<String>,
 }
 
@@ -55,7 +55,8 @@ pub fn restore_state(new: &Value, old: &Value, field_manager: &str) -> RestoredS
     if missing.is_empty() {
         return RestoredState::default();
     }
-    // Do not warn for `kubectl replace`, because a manifest is expected to lack these annotations.
+    // Do not warn for `kubectl replace`, because a manifest is expected to lack the annotations in
+    // which the controllers store state.
     let warning = if field_manager == "kubectl-replace" {
         None
     } else {

@@ -79,12 +79,14 @@ impl ObjectUpdate<'_> {
     /// Deployment. This keeps the update from speeding up a current or future rollout.
     fn keep_strategy(self) -> Option<PatchOperation> {
         controller_name(self.old, Kind::LeaderWorkerSet)?;
-        // Allow any change away from `Recreate`, because no strategy is less safe.
+        // If the stored strategy replaces all pods at once (`Recreate`), allow any change, because
+        // no strategy is less safe.
         if recreates(self.old) {
             return None;
         }
-        // Allow the controller any strategy except `Recreate`, which only another webhook can have
-        // added. That change is undone rather than denied, because a denial would block scaling.
+        // The lws controller may set any strategy except `Recreate`. If its request has `Recreate`,
+        // another webhook added that. Undo the change rather than deny the request, because a
+        // denial would block scaling.
         if self.is_by_controller() && !recreates(self.new) {
             return None;
         }
@@ -110,8 +112,8 @@ impl ObjectUpdate<'_> {
         if !self.exposes_leaders() {
             return None;
         }
-        // Raise the partition to the replicas, so that no leader is replaced yet. The
-        // LeaderWorkerSet controller lowers it again, group by group.
+        // Raise the partition to `spec.replicas`, so that no leader is replaced yet. The
+        // LeaderWorkerSet controller then lowers the partition, group by group.
         let mut rolling_update = raw(self.new, ROLLING_UPDATE).clone();
         let partition = json!({"partition": raw(self.old, "/spec/replicas")});
         json_patch::merge(&mut rolling_update, &partition);
@@ -225,9 +227,9 @@ impl ObjectUpdate<'_> {
         self.check_role_limits(raw(self.old, "/spec/replicas").as_u64())
     }
 
-    /// Fails if a rollout within one child of a DisaggregatedSet could exceed the limits of its
-    /// role. That is possible with sub-roles, or while the child's number of `groups` differs from
-    /// its full size. The object is the child LeaderWorkerSet or its leader workload.
+    /// Fails if a rollout of a single child LeaderWorkerSet could exceed the rollout limits of its
+    /// DisaggregatedSet. That is possible if the role has sub-roles, or if a rollout of the
+    /// DisaggregatedSet is in progress, so that the child is not at its full number of `groups`.
     fn check_role_limits(self, groups: Option<u64>) -> Result<(), String> {
         let labels = raw(self.old, "/metadata/labels");
         let Some(set) = labels.get(ds_label::NAME).and_then(Value::as_str) else {
@@ -259,11 +261,11 @@ impl ObjectUpdate<'_> {
     }
 
     /// Returns whether the partition lets the StatefulSet controller replace a leader whose index
-    /// is below the set's `replicas`. Neither lws nor upstream requests that together with a new
-    /// revision.
+    /// is below the LeaderWorkerSet's `replicas`. Neither lws nor upstream sends so low a partition
+    /// with a new revision, so another webhook must have set it.
     fn exposes_desired_leaders(self) -> bool {
-        // A StatefulSet without a revision label gets one from the controller, which starts no
-        // rollout.
+        // If the StatefulSet had no revision label, the controller is only adding that label, which
+        // starts no rollout.
         let labels = raw(self.old, "/metadata/labels");
         if labels.get(label::REVISION).is_none() {
             return false;
@@ -273,7 +275,8 @@ impl ObjectUpdate<'_> {
         partition(self.new) < replicas(self.old).min(desired.unwrap_or_default())
     }
 
-    /// Returns whether the client means to change the template of a workload.
+    /// Returns whether the client itself means to change the workload's pod template. If not, the
+    /// change comes from another mutating webhook.
     fn intends_template(self) -> bool {
         if self.is_by_controller() {
             return self.has_new_revision()
@@ -283,9 +286,10 @@ impl ObjectUpdate<'_> {
         !self.orphans_child_of(Kind::LeaderWorkerSet) && !self.orphans_child_of(Kind::Pod)
     }
 
-    /// Returns the name of the workload's controller of this `kind`. A reference that the update
-    /// removes still counts, because the pods keep running. It does not count if the garbage
-    /// collector removes it, so that deletions can finish.
+    /// Returns the name of the workload's controlling owner of this `kind`, from the new or the
+    /// stored object. Removing the owner reference therefore does not bypass the checks. Returns
+    /// `None` if the garbage collector removes the reference, so that an orphaning deletion can
+    /// finish.
     fn owner(&self, kind: Kind) -> Option<&str> {
         if self.orphans_child_of(kind) {
             return None;

@@ -27,8 +27,8 @@ const MAX_STORED_NAMES: usize = 1_000;
 #[derive(Clone, Debug, PartialEq)]
 pub struct LogSnapshot {
     pub log: FailureLog,
-    /// For each node on which a group failed to start, the times at which the ready groups on that
-    /// node become available.
+    /// The successful starts on each node that has a failed start: the time from which each serving
+    /// group on the node is available.
     pub good_starts: BTreeMap<String, Vec<Timestamp>>,
     /// The revisions that have had an available group.
     pub ever_available_revisions: BTreeSet<String>,
@@ -75,8 +75,8 @@ impl LogSnapshot {
     }
 }
 
-/// Returns when the group of `pod` becomes available. Returns `None` unless the group is serving
-/// and belongs to one of `sets`.
+/// Returns the time from which the group of `pod` is available. Returns `None` unless the group is
+/// serving and belongs to one of `sets`.
 fn good_start(pod: &Pod, sets: &[&Lws], cache: &Cache) -> Option<Timestamp> {
     let key = pod.meta.lws_key()?;
     let lws = sets.iter().find(|set| *set.key() == key)?;
@@ -183,9 +183,9 @@ fn remaining(snapshot: &LogSnapshot, now: Timestamp) -> Vec<(&String, NodeFailur
     remaining
 }
 
-/// Returns the newest failures that fit into the status. Each node has its own limit, so a node
-/// that keeps failing cannot displace the other nodes. Revisions that have been available come
-/// first, so a bad image cannot displace their failures.
+/// Returns the newest failures that fit into the status. Each node has its own limit, so one node's
+/// failures cannot displace all others. The failures of a revision that has never been available
+/// are dropped first, because a bad image fails everywhere.
 // Test: `oldest_failures_beyond_the_limits_are_removed`.
 fn within_limits(mut failures: Vec<(&String, NodeFailure)>) -> BTreeMap<String, NodeFailure> {
     failures.sort_by_key(|(_, it)| Reverse((it.revision.is_empty(), it.time.clone())));

@@ -3,8 +3,8 @@
 //! The group controller deletes each listed group. The LeaderWorkerSet controller keeps the
 //! scheduling gate on the group's replacement.
 //!
-//! A *round* is a series of reclaims in one namespace. It ends when no further reclaim can help.
-//! All replacements are then ungated.
+//! A *round* is a series of such deletions in one namespace. It ends when no further deletion can
+//! help. All replacements then lose their gates.
 
 #[cfg(test)]
 mod tests;
@@ -44,9 +44,9 @@ pub(super) fn next_status(
         let has_helped = snapshot.last_completion >= start.map(|time| time.0);
         end_round(&mut status, has_helped, now);
     }
-    // Keep `status.reclaims` after the last reclaim, until all groups are scheduled. While the
-    // field exists, the set counts as lacking capacity, even before the scheduler has tried the
-    // replacement. Otherwise, the replacement could take the freed nodes back.
+    // Keep `status.reclaims` until all groups of the set are scheduled, because the field marks the
+    // set as lacking capacity. Without it, a deleted group's replacement would look like a normal
+    // start, and could take back the nodes that lws freed.
     // Test: `surge_group_keeps_the_nodes_reclaimed_from_a_new_revision`.
     let is_needed =
         !status.groups.is_empty() || (status.round_end_time.is_some() && !own.is_placed);
@@ -59,8 +59,8 @@ fn groups_in_round(own: &PendingSet, now: Timestamp) -> Vec<ReclaimedGroup> {
     for (stored, stage) in own.in_round(now) {
         let mut group = stored.clone();
         if stage != ReclaimStage::Vacated {
-            // Clear `vacatedTime` if the deleted group occupies a node again. A pending worker can
-            // be bound to a freed node just before that worker is deleted.
+            // Clear `vacatedTime` if the deleted group occupies a node again. The scheduler can
+            // still bind one of its pending workers before that worker is deleted.
             // Test: `group_has_not_left_while_one_of_its_workers_takes_a_node`.
             group.vacated_time = None;
         } else if group.vacated_time.is_none() {
@@ -84,8 +84,8 @@ fn record(status: &mut ReclaimStatus, choice: &Choice<'_>, now: Timestamp) {
     let Some(domain) = choice.domain else {
         return;
     };
-    // If the group was scheduled into a topology domain that it should avoid, it has tried all
-    // other domains. Clear the list then, because one of them may have free capacity by now.
+    // If the group landed in a topology domain that it was meant to avoid, it has tried all other
+    // domains. Clear the avoided domains then, because one may have free capacity by now.
     // Test: `exclusive_group_is_reclaimed_without_a_competitor_and_tries_each_domain`.
     let avoided = &mut status.avoided_domains;
     if avoided.contains(domain) || avoided.len() >= MAX_AVOIDED_DOMAINS {

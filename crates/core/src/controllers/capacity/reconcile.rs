@@ -38,8 +38,8 @@ pub fn plan(snapshot: &CapacitySnapshot, now: Timestamp) -> Plan {
     {
         plan.requeue(until.duration_since(now).unsigned_abs());
     }
-    // Node failures are written last, because that changes the resource version that the writes of
-    // `status.reclaims` require.
+    // Write `status.nodeFailures` last. The write changes the set's resourceVersion, so a later
+    // write of `status.reclaims` would conflict.
     for log in &snapshot.failure_logs {
         plan.steps.extend(failure_expiry::update(log, now));
         if let Some(delay) = failure_expiry::requeue_after(log, now) {

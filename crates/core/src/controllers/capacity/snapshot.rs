@@ -17,10 +17,11 @@ use crate::policies::disruption::surge_evictions::eviction_surge_of;
 /// The state of `capacityPolicy` in one namespace.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct CapacitySnapshot {
-    /// The sets with a scheduling deadline that lack capacity, or have a group to reclaim.
+    /// The sets that have `schedulingDeadlineSeconds`, and either lack capacity or have a group
+    /// whose capacity another revision needs.
     pub pending_sets: Vec<PendingSet>,
-    /// The sets that still have `status.reclaims`, although their scheduling deadline no longer
-    /// applies.
+    /// The sets whose `status.reclaims` is left over, for example because the user has removed
+    /// `schedulingDeadlineSeconds`.
     pub opted_out: Vec<Arc<Lws>>,
     /// The last time at which a group became fully scheduled, in any set with a scheduling
     /// deadline. `None` unless some set lists a group in `status.reclaims`.
@@ -33,7 +34,8 @@ pub struct CapacitySnapshot {
     pub failure_logs: Vec<LogSnapshot>,
 }
 
-/// A LeaderWorkerSet with a scheduling deadline that lacks capacity, or has a group to reclaim.
+/// A LeaderWorkerSet that has `schedulingDeadlineSeconds`, and either lacks capacity or has a group
+/// whose capacity another revision needs.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PendingSet {
     pub lws: Arc<Lws>,
@@ -133,7 +135,8 @@ impl PendingSet {
         }
     }
 
-    /// Returns the reclaimed groups whose replacements must stay gated, each with its stage.
+    /// Returns the groups that lws deletes for their capacity, and how far each deletion is. Their
+    /// replacements must keep their scheduling gates.
     pub fn in_round(
         &self,
         now: Timestamp,
@@ -161,9 +164,9 @@ fn stage(
         }
         return ReclaimStage::Withdrawn;
     }
-    // If the replacement is already ungated, do not wait for the pods with this group index to
-    // leave, because they may be its pods. A manager with a stale cache can ungate it early after a
-    // failover.
+    // If the replacement leader has no scheduling gate, the pods with this group index may belong
+    // to the new group. So do not wait for them to leave. A manager with a stale cache can remove
+    // the gate early.
     // Test: `group_has_left_once_its_replacement_is_admitted`.
     let is_replaced = pods().any(|pod| pod.is_leader() && !is_reclaimed(pod) && !pod.is_gated());
     if !is_replaced && pods().any(|pod| pod.is_bound() && !pod.is_terminal()) {
@@ -180,7 +183,7 @@ fn completions<'a>(lws: &'a Lws, cache: &'a Cache) -> impl Iterator<Item = Times
         .filter_map(|leader| cache.members(leader).placed_at())
 }
 
-/// Returns when each leader was bound whose workers the scheduler has yet to try.
+/// Returns the binding time of each leader whose workers the scheduler has yet to try.
 fn starts<'a>(lws: &'a Lws, cache: &'a Cache) -> impl Iterator<Item = Timestamp> + 'a {
     cache
         .leaders_of(lws.key())

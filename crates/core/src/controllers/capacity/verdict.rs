@@ -1,7 +1,7 @@
 //! Decides which group of a namespace lws deletes next, so that other groups can use its capacity.
 //!
 //! Such a deletion is a *reclaim*. A *round* is a series of reclaims, during which the replacements
-//! of the deleted groups stay gated.
+//! of the deleted groups keep a scheduling gate.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,11 +26,13 @@ const SETTLE_TIME: Duration = Duration::from_secs(15);
 pub(super) enum ReclaimVerdict<'a> {
     /// Delete this group now.
     Reclaim(Choice<'a>),
-    /// Keep the replacements of deleted groups gated, because a reclaim is in progress or imminent.
+    /// Another deletion is in progress or imminent, so the replacements of deleted groups keep
+    /// their scheduling gates.
     Wait { until: Timestamp },
-    /// Ungate the replacements of all deleted groups, because no further reclaim can help.
+    /// Remove the scheduling gates from the replacements of all deleted groups, because deleting
+    /// more groups would free no useful capacity.
     Ungate {
-        /// When the next scheduling deadline or backoff ends.
+        /// The time at which to decide again, because a scheduling deadline or a backoff ends.
         recheck_at: Option<Timestamp>,
     },
 }
@@ -47,8 +49,9 @@ pub(super) struct Choice<'a> {
     pub competitor: Option<&'a str>,
 }
 
-/// Decides whether to reclaim the capacity of a group, to wait, or to ungate the replacements. Uses
-/// only stored objects, so a restarted manager continues where the previous one stopped.
+/// Decides whether to delete a group for its capacity, to wait, or to let the replacements of
+/// deleted groups be scheduled. Uses only stored objects, so the decision survives a restart of the
+/// manager.
 pub(super) fn decide(snapshot: &CapacitySnapshot, now: Timestamp) -> ReclaimVerdict<'_> {
     let sets = &snapshot.pending_sets;
 
@@ -123,9 +126,10 @@ fn reclaim_awaited_until(snapshot: &CapacitySnapshot, now: Timestamp) -> Option<
                 // Test: `replacement_is_ungated_if_the_reclaim_is_stuck_or_pointless`.
                 (ReclaimStage::Vacated, _) if !is_capacity_wanted => {}
                 (ReclaimStage::Vacated, Some(vacated)) => {
-                    // Shorten the wait only if the scheduler has bound a pod since the reclaim.
-                    // Otherwise, the pending pods may still be in the scheduler's backoff, and the
-                    // deleted group's replacement would take the nodes back.
+                    // Allow a wait shorter than `SETTLE_TIME` only if the scheduler has bound a pod
+                    // since the group's deletion. Otherwise, the pending pods may still be in the
+                    // scheduler's backoff, and the deleted group's replacement would take the nodes
+                    // back.
                     let is_capacity_used = last_binding > group.time.as_ref().map(|time| time.0);
                     let wait = if is_capacity_used {
                         settle_time(set)
@@ -134,7 +138,7 @@ fn reclaim_awaited_until(snapshot: &CapacitySnapshot, now: Timestamp) -> Option<
                     };
                     ends.push(after(vacated.0, wait).min(timeout));
                 }
-                // The group is still leaving its nodes. A watch event normally arrives before the
+                // The group's pods are still leaving their nodes, so wait for them until the
                 // timeout.
                 _ => ends.push(timeout),
             }
@@ -155,12 +159,12 @@ fn last_binding(snapshot: &CapacitySnapshot) -> Option<Timestamp> {
         .max()
 }
 
-/// Returns until when to keep the replacements gated because a leader has taken freed capacity, and
-/// its workers have yet to ask for nodes.
+/// Returns until when the replacements of deleted groups keep their scheduling gates, because
+/// another leader has taken the freed nodes and its workers are still to come.
 ///
-/// With `startupPolicy: LeaderReady`, the workers are created only once the leader is ready. If lws
-/// ungated the replacements before that, their leaders could take all the capacity that later
-/// reclaims free. No group would ever be fully scheduled.
+/// With `startupPolicy: LeaderReady`, the workers are created only once the leader is ready.
+/// Without their gates, the replacement leaders could take every node that lws frees meanwhile. No
+/// group would ever be fully scheduled.
 // Tests: `leader_that_takes_the_freed_nodes_is_reclaimed_in_the_same_round`,
 // `round_waits_for_a_starting_leader_only_while_that_can_help`.
 fn start_awaited_until(snapshot: &CapacitySnapshot, now: Timestamp) -> Option<Timestamp> {
@@ -174,7 +178,8 @@ fn start_awaited_until(snapshot: &CapacitySnapshot, now: Timestamp) -> Option<Ti
         .max()
 }
 
-/// Returns the time of the earliest reclaim whose replacement is still gated, if there is one.
+/// Returns the time of the earliest deletion of a group whose replacement must still keep its
+/// scheduling gate.
 fn round_start(sets: &[PendingSet], now: Timestamp) -> Option<Timestamp> {
     sets.iter()
         .flat_map(|set| set.in_round(now))
@@ -182,16 +187,16 @@ fn round_start(sets: &[PendingSet], now: Timestamp) -> Option<Timestamp> {
         .min()
 }
 
-/// Returns whether any pod may be waiting for freed capacity. That includes a leader that a quota
-/// rejects. It also includes unknown workloads, whose nodes the surge group of an eviction may have
-/// taken.
+/// Returns whether any pod may be waiting for the capacity of deleted groups. Besides pending
+/// groups, that can be a leader that a quota rejects. It can also be another workload's pod, if the
+/// surge group of an eviction took its node.
 fn is_capacity_wanted(sets: &[PendingSet]) -> bool {
     sets.iter()
         .any(|set| !set.pending.is_empty() || set.lws.exceeds_quota() || set.has_eviction_surge)
 }
 
-/// Returns, for each bound pod of a pending group, the time of its binding plus the time that the
-/// scheduler gets to bind the rest of the group. The times can be in the past.
+/// Returns the times until which the scheduler may still be binding the pending groups: shortly
+/// after each binding of one of their pods. The times can be in the past.
 fn settle_ends(sets: &[PendingSet], now: Timestamp) -> Vec<Timestamp> {
     let mut times = Vec::new();
     for set in sets {
@@ -211,7 +216,8 @@ struct Competitor<'a> {
     group: &'a PendingGroup,
     /// When the group's `schedulingDeadlineSeconds` ends.
     deadline: Timestamp,
-    /// Whether the group's set allows another reclaim now. False during a backoff, for example.
+    /// Whether lws may delete another group of this set now. False during the backoff after
+    /// unsuccessful deletions, for example.
     can_reclaim: bool,
     /// The devices, such as GPUs, that the group's pods request.
     devices: Amounts,
@@ -222,10 +228,10 @@ struct Competitor<'a> {
 enum Resource<'a> {
     /// A kind of device, such as `nvidia.com/gpu`.
     Device(&'a str),
-    /// The pods of one LeaderWorkerSet or DisaggregatedSet that request no device. Each counts as
-    /// 1.
+    /// The node capacity for pods that request no device, measured in pods. Only the groups of this
+    /// one LeaderWorkerSet or DisaggregatedSet compete for it.
     PodsOf(&'a Uid),
-    /// Pods of any set. Each counts as 1, because a quota can limit their number or their requests.
+    /// Pods as a ResourceQuota counts them. Each pod counts as 1, whatever it requests.
     Pods,
 }
 
@@ -265,8 +271,8 @@ impl<'a> Competitor<'a> {
     }
 
     /// Returns how much of one resource the group occupies and lacks. `amounts` are the requests of
-    /// a leader and of a worker. A pod on a wanted node counts even if the group's other pods could
-    /// not run there.
+    /// a leader and of a worker. Every pod on a node of `capacity` counts, even if the group's
+    /// other pods could not run there.
     // Test: `group_on_a_wanted_node_is_reclaimed_although_its_workers_select_others`.
     fn share(&self, amounts: [u64; 2], capacity: ScarceCapacity<'_>) -> Share {
         let (group, shortage) = (self.group, &self.group.shortage);
@@ -303,8 +309,9 @@ impl<'a> Competitor<'a> {
         !is_exclusive && !members.is_gang(&self.set.lws)
     }
 
-    /// Returns whether this pending group is the surge group of an eviction. With Hash identity, any
-    /// group counts that is still pending once `spec.replicas` groups are scheduled.
+    /// Returns whether this pending group was added to replace a group that awaits eviction. With
+    /// Hash identity, that is assumed of any pending group once `spec.replicas` groups are
+    /// scheduled.
     fn is_surge_group(&self) -> bool {
         let (lws, members) = (&self.set.lws, self.group.members());
         let is_added = lws.spec.group_identity() == GroupIdentity::Hash
@@ -338,8 +345,8 @@ fn partially_scheduled_groups(sets: &[PendingSet], now: Timestamp) -> Vec<Compet
     competitors
 }
 
-/// Returns whether lws may reclaim another group of `set`: the set is not in a backoff, and
-/// `status.reclaims.groups` is not full.
+/// Returns whether lws may delete another group of `set` for its capacity. It may not while it
+/// backs off after unsuccessful deletions, or while `status.reclaims.groups` is full.
 // Tests: `rounds_that_help_nobody_back_off_exponentially`,
 // `no_group_is_reclaimed_if_the_status_list_is_full`.
 fn can_reclaim(set: &PendingSet, now: Timestamp) -> bool {
@@ -373,8 +380,8 @@ fn choose_non_serving_group(sets: &[PendingSet], now: Timestamp) -> Option<Choic
     None
 }
 
-/// Returns whether `group` may occupy a node that no earlier reclaim has freed. The set's backoff
-/// does not apply then, because it only prevents freeing the same nodes in vain again.
+/// Returns whether `group` may occupy a node that became free after lws last deleted groups of
+/// `set`. Deleting `group` may then help, so the set's backoff between deletions does not apply.
 // Test: `mistyped_surge_releases_capacity_that_appears_later`.
 fn may_have_new_capacity(set: &PendingSet, group: &Members) -> bool {
     let Some(status) = reclaims::read(&set.lws).filter(|status| status.groups.is_empty()) else {
@@ -383,18 +390,18 @@ fn may_have_new_capacity(set: &PendingSet, group: &Members) -> bool {
     let Some(round_end) = &status.round_end_time else {
         return false;
     };
-    // Always retry after the first unsuccessful round of reclaims. A node that became free just
-    // after that round cannot be told from a node that the round freed.
+    // If only one round (series of deletions) has been unsuccessful, always try again. A new node
+    // may have appeared right after that round, which binding times cannot show.
     // Test: `group_that_cannot_serve_backs_off_only_after_two_rounds`.
     let mut bindings = binding_times(group);
     status.unsuccessful_rounds == 1 || bindings.any(|time| time > after(round_end.0, SETTLE_TIME))
 }
 
-/// Returns when the `schedulingDeadlineSeconds` of a partially scheduled group ends.
+/// Returns the time at which the `schedulingDeadlineSeconds` of a partially scheduled group ends.
 ///
-/// During a round (a series of reclaims that began at `round_start`), the time that the group
-/// waited without any node counts too. Otherwise, the gated replacements would wait for another
-/// whole deadline whenever a group takes part of the freed capacity.
+/// While lws is deleting groups for their capacity (since `round_start`), the time that the group
+/// waited without any node counts too. Otherwise, each group that takes some of the freed nodes
+/// would delay the deleted groups' replacements by a whole deadline.
 fn deadline(
     set: &PendingSet,
     group: &PendingGroup,
@@ -407,23 +414,25 @@ fn deadline(
         Some(round_start) if leader.conditions.scheduled_at() >= Some(round_start) => {
             leader_requested_at(leader, &set.lws, lacking_since)
         }
-        // During a series of reclaims, start the deadline when the group first lacked capacity. If
-        // it started at a late first binding, the series could end without this group.
+        // While lws is deleting groups for their capacity, count the deadline from when this group
+        // first lacked capacity. With a later deadline, the deletions could end before this group
+        // becomes a candidate.
         // Test: `deadline_includes_the_time_without_a_node_during_a_round`.
         Some(_) => lacking_since,
     };
     Some(after(start, reclaims::deadline(&set.lws)?))
 }
 
-/// Returns since when `group` has both had a bound pod and lacked capacity for another pod.
+/// Returns the time since which `group` has been partially scheduled: one pod is bound, and another
+/// lacks capacity.
 // Test: `deadline_starts_with_the_first_binding_and_waits_for_the_scheduler`.
 fn partially_scheduled_since(group: &Members, lacking_since: Timestamp) -> Timestamp {
     let first_binding = binding_times(group).min();
     first_binding.map_or(lacking_since, |time| time.max(lacking_since))
 }
 
-/// Returns when a leader that is now bound began to wait for capacity: at its creation, or when a
-/// quota first rejected it. Its conditions no longer show that wait, and its workers may be new.
+/// Returns the time at which `leader` began to wait for capacity: its creation, or the earlier
+/// rejection by a quota. The leader is now bound, so its conditions no longer show that time.
 // Tests: `leader_that_takes_the_freed_nodes_is_reclaimed_in_the_same_round`,
 // `rejected_leader_that_takes_the_freed_quota_is_reclaimed_in_the_same_round`.
 fn leader_requested_at(leader: &Pod, lws: &Lws, lacking_since: Timestamp) -> Timestamp {
@@ -443,9 +452,9 @@ fn top_level_owner(lws: &Lws) -> &Uid {
     }
 }
 
-/// Chooses a group that uses part of a ResourceQuota, if that quota rejects the leaders of another
-/// set. The other set needs this rule because it has no partially scheduled group to compete with.
-/// A set whose own group was just reclaimed is ignored.
+/// Chooses a partially scheduled group to delete, so that another set gets its quota. This helps a
+/// set that has no group to compete with, because the quota rejects its leaders. It does not help a
+/// set whose own group lws has just deleted.
 // Test: `group_is_reclaimed_for_another_set_that_gets_no_quota_at_all`.
 fn choose_for_rejected_set<'a>(
     competitors: &[Competitor<'a>],
@@ -533,14 +542,14 @@ impl<'a> GroupShare<'_, 'a> {
     }
 }
 
-/// Chooses a group to reclaim among the groups that compete for one resource. Returns `None` unless
-/// reclaims could free enough to fully schedule another group.
+/// Chooses a group to delete among the groups that compete for one resource. Returns `None` unless
+/// deletions could free enough to fully schedule another group.
 ///
-/// Takes the first group of [`reclaim_order`] that leaves such a group. With Ordinal identity, it
-/// takes the highest index of that group's set instead, which may occupy more.
+/// The choice follows [`reclaim_order`], but skips the only group that could be fully scheduled.
+/// With Ordinal identity, the highest index of the chosen set is deleted instead.
 ///
 /// For example, four Hash groups of 3 pods occupy 2, 2, 1 and 1 nodes. A group with 1 node is
-/// reclaimed, so that a group with 2 nodes can get its third.
+/// deleted, so that a group with 2 nodes can get its third.
 // Test: `reclaim_must_be_able_to_complete_another_group`.
 fn choose<'a>(shares: &[GroupShare<'_, 'a>]) -> Option<Choice<'a>> {
     let (completable, candidates) = (completable_leaders(shares), reclaim_order(shares));
@@ -565,8 +574,8 @@ fn completable_leaders<'a>(shares: &[GroupShare<'_, 'a>]) -> Vec<&'a Pod> {
     completable.into_iter().map(GroupShare::leader).collect()
 }
 
-/// Returns the groups whose deletion would free some of the resource, cheapest first. The groups
-/// that a DisaggregatedSet needs most come last, whatever their cost.
+/// Returns the groups whose deletion would free capacity, starting with the group that occupies the
+/// least. The groups that a DisaggregatedSet needs most always come last.
 fn reclaim_order<'s, 'c, 'a>(shares: &'s [GroupShare<'c, 'a>]) -> Vec<&'s GroupShare<'c, 'a>> {
     let reclaimed_last = reclaimed_last(shares);
     let mut candidates: Vec<_> = shares.iter().filter(|it| it.freeable() > 0).collect();
@@ -583,7 +592,8 @@ fn highest_index<'s, 'c, 'a>(
     candidates: &[&'s GroupShare<'c, 'a>],
 ) -> &'s GroupShare<'c, 'a> {
     let set = &candidate.competitor.set.lws;
-    // A ReplicaSet does not scale down by index, so keep the candidate that is cheapest to delete.
+    // With Hash identity, no index is better to delete than another, so delete the candidate, which
+    // occupies the least capacity.
     // Test: `group_that_occupies_least_is_reclaimed_with_hash_identity`.
     if set.spec.group_identity() == GroupIdentity::Hash {
         return candidate;
@@ -599,17 +609,19 @@ fn highest_index<'s, 'c, 'a>(
 /// serve only if every role has a fully scheduled group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Need {
-    /// The group's role has a fully scheduled group, or there is no DisaggregatedSet.
+    /// Needed least: the group's role already has a fully scheduled group, or there is no
+    /// DisaggregatedSet.
     Extra,
-    /// The group's role has no fully scheduled group, but another of its groups occupies more.
+    /// The second choice for a role that has no fully scheduled group. Another group of the role
+    /// occupies more capacity.
     Fallback,
-    /// The group's role has no fully scheduled group, and this group occupies the most in that
-    /// role.
+    /// Needed most: the group's role has no fully scheduled group, and this group occupies the most
+    /// capacity in that role.
     First,
 }
 
-/// Returns the leaders of the groups to reclaim last, because their DisaggregatedSet has another
-/// candidate that it needs less.
+/// Returns the leaders of the groups to delete last, because their DisaggregatedSet has a less
+/// important group that lws could delete instead.
 // Test: `role_without_a_scheduled_group_is_reclaimed_last`.
 fn reclaimed_last<'a>(shares: &[GroupShare<'_, 'a>]) -> BTreeSet<&'a Uid> {
     let mut most_advanced: BTreeMap<&Uid, &GroupShare<'_, 'a>> = BTreeMap::new();

@@ -26,7 +26,8 @@ pub struct DomainSnapshot {
     stored: Option<Arc<ComputeDomain>>,
     /// The set that needs the ComputeDomain. `None` if the domain already exists.
     demand: Option<Demand>,
-    /// Whether any pod, or the template of a DisaggregatedSet's child, refers to the domain.
+    /// Whether any pod, or the template of a LeaderWorkerSet in a DisaggregatedSet, refers to the
+    /// domain.
     is_referenced: bool,
     /// Whether a pod that refers to the domain is bound to a node and has not terminated.
     has_running_pod: bool,
@@ -41,7 +42,8 @@ enum Demand {
     },
     Slice {
         child: Arc<Lws>,
-        /// A leader pod that waits for the domain. If the creation fails, the event refers to it.
+        /// A leader pod that waits for the domain. If the domain cannot be created, the event
+        /// refers to this pod.
         leader: Option<Arc<Pod>>,
     },
 }

@@ -146,8 +146,8 @@ impl DsChildren {
         self.list.iter().filter(move |child| child.slice == slice)
     }
 
-    /// Returns the indexes of the slices to reconcile, all below `desired`: every slice that has
-    /// children, and up to `BATCH_SIZE` empty ones.
+    /// Returns the slice indexes below `desired` to reconcile now: every slice that has children,
+    /// and up to `BATCH_SIZE` slices that have none yet.
     pub(super) fn slices_to_reconcile(&self, desired: u32) -> BTreeSet<u32> {
         let existing: BTreeSet<u32> = self
             .list
@@ -168,7 +168,8 @@ impl DsChildren {
     }
 }
 
-/// Groups children by revision, ordered by each revision's newest child and then by name.
+/// Groups children by revision. The revision with the newest child comes first, and names break
+/// ties.
 pub fn newest_first<'a>(
     children: impl IntoIterator<Item = &'a DsChild>,
 ) -> Vec<(&'a str, Vec<&'a DsChild>)> {

@@ -26,16 +26,16 @@ pub struct DsClaims {
     retained: Vec<Arc<VolumeClaim>>,
     /// Children that still own a claim, directly or through a StatefulSet.
     owners: BTreeSet<Arc<str>>,
-    /// The claims to delete once a completed rollout has replaced their LeaderWorkerSet, by its
-    /// name.
+    /// For each child's name, the claims to delete once a completed rollout has replaced that
+    /// child.
     deleted_after_rollout: BTreeMap<Arc<str>, Vec<Arc<VolumeClaim>>>,
 }
 
 impl DsClaims {
     pub(super) fn observe(ds: &Ds, children: &DsChildren, cache: &Cache) -> Self {
-        // Handle only claims whose LeaderWorkerSet is gone, because its controller handles the
-        // others. Also require that the name matches a claim template, because anyone can set a
-        // label.
+        // Select only claims whose LeaderWorkerSet is gone, because the LeaderWorkerSet controller
+        // handles the others. Anyone can set a label, so the claim's name must also match a claim
+        // template.
         // Tests: `claim_is_left_to_its_child_while_the_child_exists`,
         // `retained_claim_is_deleted_or_orphaned_according_to_the_policy_of_its_role`.
         let retained = cache.disaggregated_claims(ds.key()).filter(|claim| {

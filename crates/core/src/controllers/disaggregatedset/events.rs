@@ -219,8 +219,9 @@ pub(super) fn deadline_exceeded(ds: &Ds, status: &DisaggregatedSetStatus) -> Opt
     Some(Event::warning(ds, DEADLINE_EXCEEDED, Action::Wait, message))
 }
 
-/// Returns a warning for each problem condition that is new in `status`. This repeats the
-/// children's problems on the set, because a rollout may delete the children.
+/// Returns a warning event for each problem condition, such as `PodsFailing`, that is new in
+/// `status`. The events go on the DisaggregatedSet, because a rollout may delete the child that had
+/// the problem.
 pub(super) fn problems(ds: &Ds, status: &DisaggregatedSetStatus) -> Vec<Event> {
     let mut events = Vec::new();
     for kind in [NODE_LOST, PODS_FAILING, PODS_STUCK, REPLICA_FAILURE] {

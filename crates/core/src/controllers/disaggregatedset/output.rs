@@ -20,7 +20,8 @@ pub struct DsPlan {
     /// The names of the children without a valid slice label, if that list has changed. The runtime
     /// remembers it, to avoid repeating the warning.
     pub ignored_children: Option<Vec<Arc<str>>>,
-    /// The running sub-role scale delays, which the runtime passes to the next reconcile.
+    /// The unexpired `subRoleScaleDelaySeconds` timers, which the runtime passes to the next
+    /// reconcile.
     pub scale_delays: ScaleDelays,
 }
 

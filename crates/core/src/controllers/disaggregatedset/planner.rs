@@ -64,8 +64,8 @@ pub fn decide(rollout: &SliceRollout) -> Result<RolloutDecision, Violation> {
     }
 }
 
-/// Checks whether the new revision needs no more scaling. Under `Deferred`, surplus groups are
-/// accepted, because they are removed after the rollout.
+/// Checks whether the new revision needs no more scaling. With the `Deferred` scale-down policy, a
+/// role may exceed its desired replicas, because it shrinks after the rollout.
 fn has_final_counts(rollout: &SliceRollout) -> bool {
     rollout.roles.iter().all(|role| match rollout.policy {
         ScaleDownPolicy::Deferred => role.target.replicas >= role.desired,
@@ -89,9 +89,8 @@ pub fn needed_max_unavailable(rollout: &SliceRollout) -> Vec<(usize, u64)> {
     if rollout.lacks_capacity() && strict().next().is_some() {
         return strict().map(|(index, _)| (index, 1)).collect();
     }
-    // A scheduled new group may be waiting for an old group's volume, which looks like a slow
-    // start. Only deleting all old groups would end that wait, so suggest a `maxUnavailable` that
-    // covers the whole role.
+    // A new group that seems to start slowly may be waiting for an old group's volume. To let the
+    // rollout delete all old groups first, suggest a `maxUnavailable` equal to each role's size.
     if rollout.target_serves() || !replaced().any(|(_, role)| role.may_lose_all_groups()) {
         return Vec::new();
     }

@@ -45,9 +45,9 @@ pub struct Observation {
     /// The nodes that the child's pods run on. Computed only while some child of the set lacks
     /// capacity or is queued.
     pub nodes: Vec<Box<str>>,
-    /// True if the child has never been available and all its groups [cannot serve](cannot_serve).
-    /// A child that has been available is excluded, so that one failed image pull does not get it
-    /// scaled down.
+    /// Whether the child has never been available and all its groups [cannot serve](cannot_serve),
+    /// for example because an image is missing. A rollout may scale such an old child down, so one
+    /// failed image pull must not set this for a child that has served.
     pub cannot_serve: bool,
     /// When the last terminating pod will count as [stuck](Cache::stuck_at), if it has not exited
     /// by then.
@@ -74,8 +74,8 @@ impl Observation {
         count(self.groups.iter().filter(stays)).min(self.replicas)
     }
 
-    /// Counts the desired groups that are missing, unready or terminating. Surge groups do not
-    /// reduce this count.
+    /// Counts the desired groups that are missing, unready or terminating. A ready group beyond
+    /// `spec.replicas` does not make up for one of them.
     pub fn unready(&self) -> u32 {
         self.replicas
             .saturating_sub(self.count_desired(Health::Serving))
@@ -96,7 +96,8 @@ impl Observation {
         self.tail(identity, |group| group.is_ready)
     }
 
-    /// Counts the unready groups with a Ready leader that no scale-down is about to remove.
+    /// Counts the groups that have a Ready leader but are not fully ready. Omits those that a
+    /// scale-down is about to remove.
     pub fn leader_only_ready(&self, identity: GroupIdentity) -> LeaderOnlyReadyGroups {
         let has_ready_leader = |group: &ChildGroup| group.view().is_ready_in_deployment();
         LeaderOnlyReadyGroups {
@@ -120,8 +121,8 @@ impl Observation {
                 .iter()
                 .filter(|group| is_kept(group))
                 .filter_map(|group| group.ordinal)
-                // Include the surge groups of an eviction, because a scale-down also removes the
-                // surge group that serves for a removed ordinal.
+                // Also consider surge groups, which replace groups that are being evicted. Scaling
+                // away an evicted group removes its replacement too, which may be serving.
                 .filter(|ordinal| *ordinal < self.replicas.saturating_add(self.eviction_surge))
                 .max()
                 .map_or(0, |highest| highest + 1),
@@ -130,8 +131,9 @@ impl Observation {
         self.replicas.saturating_sub(kept)
     }
 
-    /// Checks that no pod is bound to a node: each group is gated, or all its pods exist without a
-    /// node. Returns false if a pod is missing from the cache, because it may already be bound.
+    /// Checks that no pod is bound to a node: each group has a scheduling gate, or all its pods
+    /// exist without a node. Returns false if a pod is missing from the cache, because it may
+    /// already be bound.
     pub fn is_unscheduled(&self) -> bool {
         let waits = |pod: &Arc<Pod>| {
             pod.node.is_empty() && !pod.meta.is_terminating() && !pod.is_terminal()

@@ -45,8 +45,8 @@ impl ScaleDelays {
         now: Timestamp,
     ) -> Self {
         let delay = spec.sub_role_scale_delay();
-        // Do not delay during a rollout, which has its own pace. Also skip sets with several
-        // slices, which cannot have scalers.
+        // Do not delay scaling during a rollout, where `maxSurge` and `maxUnavailable` set the
+        // pace. Also skip sets with several slices, which cannot have scalers.
         // Test: `rollout_is_not_delayed`.
         if delay.is_zero() || is_rollout || spec.slices() != 1 {
             return Self::default();

@@ -25,7 +25,7 @@ pub struct Scalers {
 
 impl Scalers {
     /// Sorts the scalers in `found` into usable and obsolete ones. If several belong to the same
-    /// role or sub-role, the first is used. The duplicates are kept, because an autoscaler may
+    /// role or sub-role, the first is used. The others are not deleted, because an autoscaler may
     /// target one.
     // Test: `second_scaler_of_a_role_is_neither_used_nor_obsolete`.
     pub fn new(ds: &Ds, found: &[Arc<RoleScaler>]) -> Self {
@@ -58,8 +58,8 @@ impl Scalers {
         self.usable.get(unit).map(|scaler| scaler.replicas)
     }
 
-    /// Returns `spec.replicas` of the scaler for `unit`, even if that scaler is
-    /// [obsolete](Self::obsolete). The scaler of a renamed role starts with this value.
+    /// Returns `spec.replicas` of the scaler for `unit`, even if that scaler is [about to be
+    /// deleted](Self::obsolete). After a role is renamed, its new scaler starts with this value.
     // Test: `new_scaler_inherits_from_the_removed_scaler_among_several_renames`.
     pub fn last_replicas(&self, unit: &ScalingUnit) -> Option<i32> {
         let mut obsolete = self.obsolete.iter();

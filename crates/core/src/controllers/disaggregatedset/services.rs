@@ -19,10 +19,11 @@ use crate::plan::{Intent, OnError, Reason, Step};
 pub struct DsServices {
     /// The Services that a child controls and that select a pod, by name.
     of_children: BTreeMap<Arc<str>, Arc<Service>>,
-    /// The Services that the DisaggregatedSet has taken over and that still have pods or a
-    /// LeaderWorkerSet.
+    /// The Services that the DisaggregatedSet took over from deleted children, and that still have
+    /// pods or a LeaderWorkerSet.
     retained: Vec<Arc<Service>>,
-    /// The Services that the DisaggregatedSet has taken over and that can now be deleted.
+    /// The Services that the DisaggregatedSet took over from deleted children, and that no pod
+    /// needs any more.
     unused: Vec<Arc<Service>>,
 }
 
@@ -41,8 +42,9 @@ impl DsServices {
         }
         for service in cache.services_with_prefix(ds.key()) {
             let meta = &service.meta;
-            // Require the label of a LeaderWorkerSet with the same name, because other programs can
-            // create Services that this set owns.
+            // Handle only the Service of a child, whose LeaderWorkerSet label equals its own name.
+            // Other programs can also create Services that this set owns, and those must not be
+            // deleted.
             // Test: `service_without_the_label_of_a_child_is_not_deleted`.
             let is_of_child = meta.lws_key().as_ref() == Some(&meta.key);
             if !is_of_child || !meta.is_controlled_by(&ds.meta.uid) || meta.is_terminating() {
@@ -60,8 +62,9 @@ impl DsServices {
         services
     }
 
-    /// Returns the patch that makes the DisaggregatedSet the owner of `child`'s Service, if that
-    /// still has pods. A failure is tolerated, so that an admission policy cannot block a rollout.
+    /// Returns the patch that makes the DisaggregatedSet the owner of `child`'s Service, if the
+    /// Service still has pods. A failure is tolerated, so that an admission policy that denies the
+    /// patch cannot block a rollout.
     // Test: `set_takes_over_the_service_of_a_child_that_is_deleted_before_its_pods`.
     pub(super) fn retain(&self, ds: &Ds, child: &DsChild) -> Option<Step> {
         let service = self.of_children.get(child.name())?;

@@ -90,8 +90,8 @@ pub fn remedy(slice: &Slice, is_capacity_split: bool) -> Option<String> {
     if changes.is_empty() {
         return None;
     }
-    // Suggest an undo only if an old revision serves. Otherwise an undo does not help, and a higher
-    // `maxUnavailable` does no harm.
+    // Suggest undoing the rollout only if an old revision serves. If none serves, an undo does not
+    // help, and raising `maxUnavailable` interrupts nothing.
     // Test: `fix_of_a_dead_role_in_two_slices`.
     if is_capacity_split && rollout.old_revision_serves() {
         // The undo is needed because lowering `maxConcurrentSliceUpdates` does not stop slices that

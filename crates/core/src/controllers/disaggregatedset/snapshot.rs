@@ -23,7 +23,7 @@ use crate::resources::{child_lws, role_scaler};
 /// The input of one reconcile.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DsSnapshot {
-    /// The DisaggregatedSet to reconcile. The cached spec may be older than that of its children.
+    /// The DisaggregatedSet to reconcile. Its cached copy may lag behind the cached children.
     pub ds: Arc<Ds>,
     /// The LeaderWorkerSets that the DisaggregatedSet controls, of all slices and revisions.
     pub children: DsChildren,
@@ -33,11 +33,11 @@ pub struct DsSnapshot {
     pub services: DsServices,
     /// The revision that matches the spec.
     pub target: TargetRevision,
-    /// Whether the cluster and the feature gate allow ComputeDomains. A request that must be
-    /// ignored is removed from `ds`.
+    /// Whether the cluster and the feature gate allow ComputeDomains. If the set's annotation that
+    /// requests them must be ignored, the `ds` field omits that annotation.
     pub domain_support: DomainSupport,
-    /// LeaderWorkerSets that have a name that the current revision needs, but another owner or
-    /// other labels.
+    /// Existing LeaderWorkerSets that block the creation of a child, because they have its name but
+    /// another owner or other labels.
     pub name_conflicts: BTreeMap<Arc<str>, Arc<Lws>>,
     /// LeaderWorkerSets that are labeled with the DisaggregatedSet's name and have no owner.
     pub orphans: Vec<Arc<Lws>>,
@@ -73,7 +73,7 @@ impl DsSnapshot {
         child.revision() == self.target.revision
     }
 
-    /// Returns whether some child belongs to another revision than the target.
+    /// Returns whether any child belongs to an old revision, which does not match the spec.
     pub fn has_old_children(&self) -> bool {
         self.children
             .list
@@ -87,8 +87,8 @@ impl DsSnapshot {
     }
 
     /// Checks whether the start of a rollout must wait until a child has replaced a group that is
-    /// being evicted. All slices wait, because a new-revision group in any slice would cancel every
-    /// such replacement.
+    /// being evicted. All slices wait, because starting the rollout in one slice would cancel these
+    /// replacements in every slice.
     pub(super) fn awaits_surge_eviction(&self, now: Timestamp) -> bool {
         let conditions = &self.ds.status.conditions;
         let is_awaited = |surge_evictions: &SurgeEvictions| {
@@ -209,11 +209,11 @@ pub(crate) fn capture(key: &ObjectKey, cache: &Cache) -> Option<DsSnapshot> {
     })
 }
 
-/// Lists the children whose pods must be read because of a rollout, a surge eviction or sub-roles.
-/// For other children, their status is sufficient.
+/// Lists the children whose pods must be read: those in a rollout, those with sub-roles, and all of
+/// them while one replaces a group for an eviction. For other children, their status is sufficient.
 fn children_to_observe<'a>(ds: &Ds, children: &'a DsChildren) -> Vec<&'a DsChild> {
-    // Read all children if a rollout may be stopped, because that decision also depends on the
-    // slices that are not updating.
+    // Read the pods of all children if the rollout could be halted, for example by a pause or a
+    // progress deadline. Which slices halt also depends on the slices that are not updating.
     let progress = ds.status.rollout_progress.as_ref();
     if state::is_ds_paused(&ds.meta)
         || children

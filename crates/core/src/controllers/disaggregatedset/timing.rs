@@ -23,8 +23,8 @@ use crate::status::progress::{ObservedRollout, exceeded, time_left};
 /// on it yet.
 ///
 /// Old groups count as soon as they are ready. Otherwise an old revision that has just started
-/// would look unavailable and be removed all at once. One that crashes repeatedly would block its
-/// own replacement.
+/// would look unavailable and be removed all at once. Also, an old revision that crashes repeatedly
+/// would block the rollout.
 // Test: `only_ready_groups_of_the_target_wait_for_min_ready_seconds`.
 pub(super) fn awaits_min_ready(
     snapshot: &DsSnapshot,
@@ -59,8 +59,8 @@ pub(super) fn slice_awaits_min_ready(snapshot: &DsSnapshot, slice: u32, now: Tim
 }
 
 /// Returns the next `status.rolloutProgress`, or `None` if no role has a deadline. It is also
-/// `None` while the rollout is paused or waits for a surge eviction, so that the deadline restarts
-/// afterwards.
+/// `None` while the rollout is paused or waits for an evicted group's replacement, so that the
+/// deadline restarts afterwards.
 pub(super) fn track(
     snapshot: &DsSnapshot,
     is_complete: bool,
@@ -86,8 +86,9 @@ fn observe_rollout(snapshot: &DsSnapshot, is_complete: bool) -> ObservedRollout 
         .map(|child| child.slice)
         .collect();
     let counted = |child: &DsChild| {
-        // While a role of the slice has no ready group, count at most one group per role. Otherwise
-        // an autoscaler that grows another role would look like progress.
+        // While a role of the slice has no ready group, count at most one group per role as
+        // progress. Otherwise an autoscaler that grows another role would keep resetting the
+        // progress deadline.
         if incomplete_slices.contains(&child.slice) {
             child.replicas().min(1)
         } else {
@@ -152,8 +153,9 @@ pub(super) fn deadline(snapshot: &DsSnapshot) -> Option<i32> {
         .max()
 }
 
-/// Returns the delay until the progress deadline passes or a group reaches `minReadySeconds`. For
-/// children whose pods were not read, their status update triggers the reconcile instead.
+/// Returns the delay until the progress deadline passes or a group reaches `minReadySeconds`.
+/// Children whose pods were not read are skipped, because their own status update triggers a
+/// reconcile.
 pub(super) fn requeue_after(snapshot: &DsSnapshot, now: Timestamp) -> Option<Duration> {
     let mut times = Vec::new();
     for child in &snapshot.children.list {

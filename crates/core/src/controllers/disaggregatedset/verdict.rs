@@ -29,8 +29,9 @@ pub(super) enum DsVerdict<'a> {
     /// their groups and replicas are not counted.
     // Test: `nothing_is_deleted_until_orphans_are_adopted`.
     AdoptOrphans(DsOrphans<'a>),
-    /// Existing children match the spec under another revision label, so annotate them as current
-    /// before any other write. Once one of them is deleted, the match can no longer be detected.
+    /// Annotate existing children as current, because they match the spec under another revision
+    /// label. This precedes all other writes, because the match cannot be detected once one of the
+    /// children is deleted.
     // Test: `adoption_precedes_all_other_writes`.
     AdoptRevision,
     /// Update only the status, because a spec has a field or value that this version does not
@@ -64,7 +65,7 @@ pub(super) enum MissingScaler {
     /// An obsolete scaler has the required name, and must be deleted first.
     // Test: `obsolete_scaler_with_a_needed_name_is_deleted_without_a_conflict`.
     AwaitsDeletion,
-    /// Another scaler already has the required name.
+    /// The scaler cannot be created, because another scaler has its name.
     NameTaken(String),
 }
 
@@ -73,7 +74,8 @@ pub(super) fn assess(snapshot: &DsSnapshot, now: Timestamp) -> DsVerdict<'_> {
     if snapshot.ds.meta.is_terminating() {
         return DsVerdict::Terminating;
     }
-    // Check this before adoption, because adoption compares specs and needs them fully decoded.
+    // Check for fields that failed to decode before adopting anything, because adoption compares
+    // specs and would miss those fields.
     // Tests: `nothing_is_adopted_while_the_spec_is_undecodable`,
     // `nothing_is_deleted_while_an_own_scaler_is_undecodable`.
     if has_undecodable_spec(snapshot) {
@@ -210,7 +212,8 @@ fn allows_only_status(snapshot: &DsSnapshot) -> bool {
     if ds.unsupported.blocks_scaling() {
         return true;
     }
-    // If all children already exist, scaling is still safe, because it copies no template.
+    // An unknown rollout setting matters only when a child is created. If the current revision has
+    // all its children, scaling can continue.
     // Test: `unknown_rollout_setting_pauses_deletions_unless_every_role_has_its_target_child`.
     ds.unsupported.blocks_rollout() && !(0..snapshot.slices()).all(has_children)
 }

@@ -107,8 +107,8 @@ impl DsWrites<'_> {
         }
     }
 
-    /// Deletes the Services of deleted children once their pods are gone, or returns them to a
-    /// recreated child.
+    /// Deletes the Service of a deleted child once its pods are gone. If the child was recreated,
+    /// makes it the Service's owner again.
     pub fn release_services(&mut self) {
         let children: Vec<_> = self.snapshot.target_children().collect();
         for step in self.snapshot.services.release(&children) {

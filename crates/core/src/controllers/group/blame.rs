@@ -22,8 +22,8 @@ use crate::status::patch::patch_failure_log;
 /// node can be at fault. A missed deadline does not show in the pods, so the caller passes it as
 /// `detected`.
 ///
-/// Run this write before any write to a pod. If the manager stops in between, the next manager can
-/// then still see the failure. The log is keyed by the leader's UID, so a group counts only once.
+/// Run this write before changing or deleting any pod, so that the failure is not lost if the
+/// manager stops in between. The log is keyed by the leader's UID, so a group counts only once.
 // Test: `crash_is_stored_between_the_restart_count_and_the_deletion`.
 pub(super) fn record(
     group: &GroupContext<'_>,
@@ -61,9 +61,9 @@ pub(super) fn record(
     Some(Step::new(Reason::NodeBlamed, intent).on_error(OnError::Tolerate))
 }
 
-/// Returns the group's first crash as a failure of all its nodes. If a worker crashed first, also
-/// names that worker's node. A leader's node is never singled out, because a leader also exits when
-/// a worker's GPU fails.
+/// Returns the group's first crash as a failure that counts against all the group's nodes. If a
+/// worker crashed first, the result also names that worker's node. The leader's node is never
+/// named, because a leader also exits when a worker's GPU fails.
 // Test: `crash_counts_against_every_node_of_the_group`.
 fn crash(group: &GroupContext<'_>) -> Option<NodeFailure> {
     let crashes: Vec<_> = group
@@ -123,8 +123,8 @@ fn lacks_a_peer(group: &GroupContext<'_>) -> bool {
             .is_some_and(|record| !record.matches(&group.first_workers(record.count)))
 }
 
-/// Returns whether all other pods of the group had started when `crashed` exited. If not, the node
-/// is not at fault: a process can exit anywhere because it cannot reach a peer.
+/// Returns whether all other pods of the group had started when `crashed` exited. If not, its node
+/// is not at fault, because a process that cannot reach a peer would exit on any node.
 // Test: `crash_with_another_explanation_blames_no_node`.
 fn have_peers_started(group: &GroupContext<'_>, crashed: &Pod) -> bool {
     if group.size() <= 1 || group.starts_alone() {

@@ -100,7 +100,8 @@ impl<'a> GroupContext<'a> {
         pod.group_size().unwrap_or_else(|| self.size())
     }
 
-    /// Returns whether `pod` is a worker of this leader, by owner UID and revision.
+    /// Returns whether `pod` is a worker of this leader: the leader owns it, usually through the
+    /// worker StatefulSet, and both have the same revision.
     pub(super) fn has_worker(&self, pod: &Pod) -> bool {
         pod.meta.label(label::REVISION) == self.leader.meta.label(label::REVISION)
             && self.snapshot.is_worker_of(&self.leader.meta, pod)

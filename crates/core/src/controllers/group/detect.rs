@@ -36,7 +36,7 @@ pub(super) struct Detection<'a> {
     /// Whether the group must be checked again, because a failure will count once all its pods have
     /// started.
     pub needs_recheck: bool,
-    /// The UIDs of deleted pods that require no action, so the cache can drop their tombstones.
+    /// The UIDs of deleted pods that require no action, so the cache can forget them.
     pub handled_tombstones: Vec<Uid>,
 }
 
@@ -62,8 +62,8 @@ pub(super) fn detect<'a>(group: &GroupContext<'a>) -> Detection<'a> {
         detection.handled_tombstones = group.snapshot.tombstone_uids().collect();
         return detection;
     }
-    // An earlier failure started the restart backoff. Report the leader's annotation as the
-    // failure, because the pod that failed may be gone by now.
+    // The group has already failed and is waiting out its restart backoff. Keep reporting a failure
+    // based on the leader's annotation, because the pod that failed may be gone by now.
     // Test: `backoff_continues_without_the_tombstone`.
     if group.leader.is_recreate_pending() {
         detection.failed = Some(PodFailure::new(group.leader, FailureKind::RecreatePending));
@@ -94,8 +94,9 @@ pub(super) fn detect<'a>(group: &GroupContext<'a>) -> Detection<'a> {
         }
     }
 
-    // A newly elected manager can still remember pods that were deleted before the group started.
-    // Ignore those deletions if all workers that existed at the start still exist.
+    // Under `RecreateGroupAfterStart`, a deletion before the group started is no failure, but a
+    // newly elected manager may still have it cached. So ignore deleted pods if the group still has
+    // all the workers that it started with.
     // Test: `tombstone_that_predates_the_record_counts_only_if_failures_before_the_start_do`.
     let deleted_before_start = group.waits_for_start() && has_started && !has_lost_worker;
     let has_backoff = group
@@ -109,9 +110,9 @@ pub(super) fn detect<'a>(group: &GroupContext<'a>) -> Detection<'a> {
         if deleted_before_start || !belongs_to_group(group, tombstone) {
             detection.handled_tombstones.push(pod.meta.uid.clone());
         } else if pod.is_rejected && has_backoff && group.waits_for_start() && record.is_none() {
-            // If a kubelet keeps rejecting a worker, the group never starts and would never back
-            // off. So fail the group after a few rejections. Keep the tombstone, because it counts
-            // the rejections.
+            // If kubelets keep refusing to run a worker, the group never starts, so it would never
+            // fail and `restartBackoff` would never apply. Fail the group after a few rejections.
+            // Keep the deleted pod's cache entry (`tombstone`), which counts them.
             // Test: `group_that_has_not_started_fails_at_the_third_rejection_of_a_worker`.
             if tombstone.rejections >= REJECTIONS_BEFORE_START {
                 failures.push(deletion(group, pod));
@@ -129,17 +130,18 @@ pub(super) fn detect<'a>(group: &GroupContext<'a>) -> Detection<'a> {
     }
 
     if has_lost_worker {
-        // A group that was only evicted may keep serving until its disruption budget allows a
-        // recreation. A group in which a pod also crashed is recreated without that wait.
+        // If the only failure is an eviction, the group may keep serving until its disruption
+        // budget allows lws to recreate it. If a pod also crashed, the group is recreated without
+        // waiting for the budget.
         // Test: `group_that_is_unready_or_has_crashed_is_deleted`.
         detection.is_only_evicted = failures.iter().all(|failure| {
             failure.kind == FailureKind::Deleted
                 && failure.restart.is_none()
                 && failure.action == FailureAction::RecreateGroupAndIgnoreMaxRestarts
         });
-        // Under `RecreateGroupAfterStart`, count the missing worker only once the group has
-        // started. A starting group has stored worker UIDs only if that policy was enabled after
-        // they were stored.
+        // Under `RecreateGroupAfterStart`, a missing worker is a failure only once the group has
+        // started. This case arises only if the policy was enabled after the workers' UIDs were
+        // stored on the leader.
         // Test: `worker_lost_before_the_group_started_waits_for_the_start`.
         if is_starting(group.leader) {
             detection.postpone();
@@ -149,8 +151,8 @@ pub(super) fn detect<'a>(group: &GroupContext<'a>) -> Detection<'a> {
                 ..PodFailure::new(group.leader, FailureKind::WorkerLost)
             }];
         } else if failures.is_empty() {
-            // Report the mismatch of the stored worker UIDs only if no other failure was found,
-            // because it shows neither which worker is gone nor why.
+            // The workers' UIDs differ from those stored on the leader. Report this only if no
+            // other failure was found, because it shows neither which worker is gone nor why.
             // Test: `tombstone_of_a_recorded_worker_names_the_failed_pod`.
             failures.push(PodFailure::new(group.leader, FailureKind::WorkerLost));
         }
@@ -159,9 +161,9 @@ pub(super) fn detect<'a>(group: &GroupContext<'a>) -> Detection<'a> {
     detection
 }
 
-/// Returns whether to assume that a missing worker was evicted, and that this caused the crashes in
-/// `failures`. True if the set has a `disruptionPolicy` and no deletion was observed, because an
-/// eviction leaves no trace if no manager was running.
+/// Returns whether to assume that a missing worker was evicted, and that the eviction caused the
+/// crashes in `failures`. This is assumed if the set has a `disruptionPolicy` and no deletion was
+/// observed. An eviction leaves no trace if it happens while no manager is running.
 // Test: `worker_that_is_lost_unseen_under_a_disruption_policy_is_not_counted`.
 fn may_be_unseen_eviction(group: &GroupContext<'_>, failures: &[PodFailure<'_>]) -> bool {
     group.lws.spec.disruption_policy.is_some()
@@ -236,8 +238,8 @@ fn select<'a>(
         .filter(|pod| pod.is_terminal() && pod.conditions.is_disrupted());
     failures.extend(evicted.map(|pod| deletion(group, pod)));
 
-    // Drop the crashes that followed the first eviction or preemption. They are only its
-    // consequence, so they must not select a more severe action.
+    // Ignore the crashes that followed the first eviction or preemption. They are only its
+    // consequence, so they must not count as a restart or trigger a `FailGroup` rule.
     // Test: `crash_counts_only_if_it_precedes_an_eviction`.
     let first_disruption = failures
         .iter()
@@ -247,8 +249,9 @@ fn select<'a>(
     if let Some(disrupted_at) = first_disruption {
         failures.retain(|failed| match (failed.kind, failed.time(), disrupted_at) {
             (FailureKind::Restarted, Some(crashed), Some(disrupted)) => crashed < disrupted,
-            // If either time is unknown, assume that the crash came later. An eviction must not use
-            // up `maxGroupRestarts` or trigger a `FailGroup` rule.
+            // If the time of the crash or of the eviction is unknown, assume that the crash came
+            // later and ignore it. An eviction must not use up `maxGroupRestarts` or trigger a
+            // `FailGroup` rule.
             // Test: `crash_is_the_consequence_of_an_eviction_if_either_has_no_time`.
             (FailureKind::Restarted, _, _) => false,
             _ => true,
@@ -334,9 +337,9 @@ pub(super) fn unready_since(group: &GroupContext<'_>, now: Timestamp) -> Option<
     GroupView::of_leader(group.leader).unready_since(group.members(), &ignored, now)
 }
 
-/// Returns whether the deadlines are suspended because a pod of the group is on a lost node. They
-/// are suspended if `failurePolicy.nodeLost` handles the loss, or if a replacement group could not
-/// start.
+/// Returns whether the startup and unready deadlines are suspended because a pod of the group is on
+/// a lost node. They are suspended if `failurePolicy.nodeLost` handles the loss, or if a
+/// replacement group could not start.
 // Tests: `deadline_waits_for_a_lost_node_that_the_policy_handles_or_that_blocks_a_replacement`,
 // `deadline_waits_for_a_lost_pool`.
 fn awaits_node(group: &GroupContext<'_>, policy: &FailurePolicy) -> bool {
@@ -355,8 +358,8 @@ fn awaits_node(group: &GroupContext<'_>, policy: &FailurePolicy) -> bool {
 }
 
 /// Returns an error for each failed worker whose leader cannot be determined. Such a pod was
-/// created by hand and has no revision, so the current `restartPolicy` decides whether its failure
-/// matters.
+/// created by hand and has no revision, so the `restartPolicy` of the current spec decides whether
+/// to report it.
 pub(super) fn missing_leader_errors(snapshot: &GroupSnapshot, lws: &Lws) -> Vec<PlanError> {
     if !lws.spec.leader_worker_template.recreates_groups() {
         return Vec::new();

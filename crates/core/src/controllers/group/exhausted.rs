@@ -17,7 +17,8 @@ use crate::plan::{PlanError, PodFailureCause, Reason, Step};
 
 /// The next action on a group that is [exhausted](Pod::is_exhausted) (may not restart again).
 pub(super) enum Exhausted<'a> {
-    /// Delete the leader. It is already annotated as exhausted, but [`terminate`] was interrupted.
+    /// Delete the leader. It is already annotated as exhausted (may not restart again), but
+    /// [`terminate`] was interrupted before the deletion.
     FinishTerminating,
     /// Remove the finalizers, because the user requested recovery, or a rollout or scale-down
     /// removes the group.
@@ -29,8 +30,9 @@ pub(super) enum Exhausted<'a> {
     },
 }
 
-/// Returns the next action on an exhausted group, if any. If the set's StatefulSet or ReplicaSet no
-/// longer owns the leader, this can remove finalizers but never deletes the leader.
+/// Returns the next action on an exhausted group (one that may not restart again), if any. If the
+/// set's StatefulSet or ReplicaSet no longer owns the leader, the action may remove finalizers but
+/// never deletes the leader.
 // Test: `exhausted_leader_with_another_owner_is_not_deleted`.
 pub(super) fn assess<'a>(group: &GroupContext<'a>) -> Result<Option<Exhausted<'a>>, PlanError> {
     let (snapshot, lws, leader) = (group.snapshot, group.lws, group.leader);
@@ -43,7 +45,7 @@ pub(super) fn assess<'a>(group: &GroupContext<'a>) -> Result<Option<Exhausted<'a
     };
     if blocks_workload_deletion(snapshot, lws) || is_obsolete(snapshot, lws, leader)? {
         return Ok(match lws.spec.group_identity() {
-            // The LeaderWorkerSet controller removes this group's restart count.
+            // Leave the restart count, because the LeaderWorkerSet controller removes it.
             GroupIdentity::Ordinal => finalize(None),
             // Clear the restart count, because a later leader would inherit it. If the counts are
             // malformed, remove the finalizers anyway.
@@ -52,8 +54,8 @@ pub(super) fn assess<'a>(group: &GroupContext<'a>) -> Result<Option<Exhausted<'a
         });
     }
     let is_terminating = leader.meta.is_terminating();
-    // Act on a recovery request only once the leader is terminating. Removing the finalizers
-    // earlier would leave the failed pods running.
+    // If the user asked to recover the group, remove the finalizers, but only once the leader is
+    // terminating. Removing them earlier would leave the failed pods running.
     // Test: `interrupted_exhaustion_is_resumed`.
     if is_terminating && state::is_recovery_requested(&leader.meta) {
         return Ok(finalize(cleared_counts(group)?));
@@ -74,8 +76,9 @@ fn cleared_counts(group: &GroupContext<'_>) -> Result<Option<RestartCounts>, Pla
     Ok(Some(counts))
 }
 
-/// Annotates the leader as exhausted, adds the finalizer to all pods and deletes the leader. The
-/// annotation is written first, so that the next reconcile can resume an interrupted sequence.
+/// Stops a group that may not restart again: annotates the leader as exhausted, adds a finalizer to
+/// all pods and deletes the leader. The annotation is written first, so that the next reconcile can
+/// resume an interrupted sequence.
 // Test: `interrupted_exhaustion_is_resumed`.
 pub(super) fn terminate(
     group: &GroupContext<'_>,
@@ -98,8 +101,8 @@ pub(super) fn terminate(
     steps
 }
 
-/// Adds the exhausted annotation and the finalizer to the leader. Also removes a recovery request
-/// that was made before the group became exhausted.
+/// Annotates the leader as exhausted (may not restart again) and adds the finalizer. Also removes
+/// any recovery annotation that the user set before this point.
 // Test: `exhaustion_annotates_the_leader_and_adds_finalizers_before_the_deletion`.
 fn mark_exhausted(leader: &Pod) -> Option<Step> {
     let is_marked = leader.is_exhausted();
@@ -119,8 +122,8 @@ fn mark_exhausted(leader: &Pod) -> Option<Step> {
     Some(steps::patch_pod(leader, body, Reason::LimitReached))
 }
 
-/// Returns whether `pod` is a worker that still needs the finalizer. Terminating pods are skipped,
-/// because the API server rejects new finalizers on them.
+/// Returns whether `pod` is a worker that does not have the exhausted-group finalizer yet.
+/// Terminating pods are skipped, because the API server rejects new finalizers on them.
 // Test: `exhaustion_annotates_the_leader_and_adds_finalizers_before_the_deletion`.
 fn is_retainable(group: &GroupContext<'_>, pod: &Pod) -> bool {
     pod.meta.uid != group.leader.meta.uid
@@ -154,9 +157,9 @@ pub(super) fn retained_pods(snapshot: &GroupSnapshot) -> Vec<&Pod> {
         .collect()
 }
 
-/// Returns the pods that have the exhausted-group finalizer although their leader is gone or not
-/// exhausted. This happens if a user removes the leader's finalizer by hand. These pods must be
-/// released, or they would block the replacement group forever.
+/// Returns the pods that still have the finalizer of an exhausted (permanently failed) group,
+/// although their leader is gone or not exhausted. This happens if a user removes the leader's
+/// finalizer by hand. Unless lws removes theirs too, they block the replacement group forever.
 // Test: `workers_are_finalized_when_their_exhausted_leader_is_gone`.
 pub(super) fn abandoned_pods(snapshot: &GroupSnapshot) -> Vec<&Pod> {
     if snapshot.leader.as_deref().is_some_and(Pod::is_exhausted) {
@@ -175,9 +178,9 @@ fn is_retained(pod: &Pod) -> bool {
     pod.meta.has_finalizer(EXHAUSTED_FINALIZER)
 }
 
-/// Returns whether the leaders' StatefulSet, Deployment or ReplicaSet is in a foreground deletion,
-/// which waits for this group's pods. The workload cannot be recreated until they are gone, so all
-/// other groups would stay down.
+/// Returns whether the leaders' StatefulSet, Deployment or ReplicaSet is being deleted in the
+/// foreground, and so waits for this group's pods. If their finalizers stayed, that workload could
+/// not be recreated, and all other groups would stay down.
 // Test: `only_foreground_deletion_of_the_leader_workload_finalizes_the_group`.
 fn blocks_workload_deletion(snapshot: &GroupSnapshot, lws: &Lws) -> bool {
     let workloads = [
@@ -216,8 +219,9 @@ fn is_obsolete(snapshot: &GroupSnapshot, lws: &Lws, leader: &Pod) -> Result<bool
     }
 }
 
-/// Returns whether an exhausted group with Hash identity has an old revision, has been replaced, or
-/// exceeds `spec.replicas`.
+/// Returns whether an exhausted group (one that may not restart again) with Hash identity is no
+/// longer needed. That is so if it has an old revision, has been replaced, or exceeds
+/// `spec.replicas`.
 // Tests: `exhausted_group_is_finalized_if_its_revision_is_old_or_others_fill_all_slots`,
 // `exhausted_group_is_kept_if_the_deployment_names_no_revision`.
 fn is_hash_group_obsolete(
@@ -252,8 +256,8 @@ fn is_ordinal_group_obsolete(
     })?;
     let index = i64::from(index);
     let revision = leader_sts.meta.label(label::REVISION);
-    // Use the StatefulSet's status only if its `observedGeneration` is current, because it may
-    // describe an earlier template. Until then, compare only the revision labels.
+    // Use the StatefulSet's status only if its `observedGeneration` is current, because a stale
+    // status may describe an earlier template. Otherwise compare only the revision labels.
     // Test: `exhausted_group_is_finalized_only_once_its_stateful_set_would_replace_it`.
     let is_outdated = (!revision.is_empty() && revision != leader.meta.label(label::REVISION))
         || (leader_sts.is_observed() && leader_sts.supersedes(&leader.meta));

@@ -16,7 +16,8 @@ pub(super) struct PodFailure<'a> {
     /// The pod, or its last observed state if it was deleted.
     pub pod: &'a Pod,
     pub kind: FailureKind,
-    /// The restart that caused the failure or preceded the deletion.
+    /// The container restart that made the pod fail. For a deleted pod, its last restart before the
+    /// deletion.
     pub restart: Option<&'a Restart>,
     /// The action that `failurePolicy.rules` select.
     pub action: FailureAction,
@@ -35,8 +36,8 @@ pub(super) enum FailureKind {
     Deleted,
     /// A leader reached the phase Failed or Succeeded.
     Terminal,
-    /// An earlier failure annotated the leader, so the group is recreated once the restart backoff
-    /// ends.
+    /// The group failed earlier and is waiting for its restart backoff to end, as an annotation on
+    /// the leader shows.
     RecreatePending,
     /// A worker is gone or was replaced: the workers no longer match the UIDs stored on the leader.
     WorkerLost,
@@ -69,7 +70,8 @@ impl<'a> PodFailure<'a> {
         self.kind == FailureKind::Deleted && self.pod.conditions.is_disrupted()
     }
 
-    /// Returns when the container exited, or when the pod was evicted or preempted.
+    /// Returns the time at which the container exited, or at which the pod was evicted or
+    /// preempted.
     pub(super) fn time(&self) -> Option<Timestamp> {
         match self.kind {
             FailureKind::Restarted => self.restart?.finished,

@@ -24,12 +24,14 @@ pub(super) enum StalledDeletion<'a> {
     /// foreground, because its pods would otherwise keep running.
     Workers(&'a StatefulSet),
     /// A leader with Hash identity that was deleted in the foreground. It is deleted again in the
-    /// background, because it would otherwise wait for its StatefulSet and block its replacement.
+    /// background, because it would otherwise wait for its stuck worker StatefulSet, and the
+    /// replacement group could not start.
     Leader(&'a Lws, &'a Pod),
 }
 
-/// Returns the terminating objects that must be deleted again. This runs in every reconcile,
-/// because the StatefulSet may belong to an earlier leader, and the LeaderWorkerSet may be gone.
+/// Returns the terminating objects that must be deleted again with another propagation policy.
+/// Every reconcile checks this, because a stuck worker StatefulSet can outlive its leader and its
+/// LeaderWorkerSet.
 pub(super) fn stalled_deletions<'a>(
     snapshot: &'a GroupSnapshot,
     timers: &mut Timers,
@@ -57,8 +59,8 @@ pub(super) fn stalled_deletions<'a>(
 }
 
 impl StalledDeletion<'_> {
-    /// Builds the second deletion. It requires an unchanged object, so that it cannot override a
-    /// later deletion with `--cascade=orphan`.
+    /// Builds the step that deletes the terminating object again. The object must be unchanged, so
+    /// that a stale cache cannot make lws override a user's deletion with `--cascade=orphan`.
     pub(super) fn steps(&self, lws: Option<&Lws>) -> impl Iterator<Item = Step> + use<> {
         let steps = match self {
             Self::Workers(sts) => {
@@ -86,9 +88,9 @@ fn is_worker_sts_held_by_finalizer(sts: &StatefulSet) -> bool {
         && meta.lws_key().is_some_and(|lws| is_worker_sts(sts, &lws))
 }
 
-/// Returns whether `sts` has a pod that is not terminating, although its leader has exited or is
-/// gone. Returns false while the leader runs, because its workers may be serving and could not be
-/// replaced.
+/// Returns whether `sts` has a worker that is not terminating, although the group's leader has
+/// exited or is gone. Returns false while the leader runs: the workers may be serving, and the
+/// terminating `sts` would not replace them.
 // Test: `workers_stop_once_their_leader_has_exited`.
 fn has_abandoned_workers(snapshot: &GroupSnapshot, sts: &StatefulSet) -> bool {
     if let Some(leader) = &snapshot.leader

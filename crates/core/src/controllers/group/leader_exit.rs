@@ -4,8 +4,8 @@
 //! size limit. The handling depends on `groupIdentity`:
 //!
 //! - Hash: the ReplicaSet leaves the exited leader in place, so its group fails like any other.
-//! - Ordinal: the StatefulSet replaces the leader at once. The failure is then applied to the new,
-//!   gated leader, using the cached last state (tombstone) of the old one.
+//! - Ordinal: the StatefulSet replaces the leader at once. The failure is then applied to the new
+//!   leader, using the cached last state of the old one.
 
 use jiff::SignedDuration;
 use lws_api::failure::{FailureAction, RecentFailure};
@@ -26,9 +26,9 @@ const REPLACEMENT_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
 
 /// How the exit of the previous leader affects its replacement, with Ordinal identity.
 pub(super) enum Inherited<'a> {
-    /// The replacement is treated as failed. It either becomes exhausted, or stays gated until the
-    /// backoff ends and is then recreated. The next backoff then counts from a new leader's
-    /// creation.
+    /// The new leader is treated as failed. Either its group is stopped until the user recovers it,
+    /// or it keeps its scheduling gate until the backoff ends and is then recreated. Recreating it
+    /// resets the creation time, from which the next backoff counts.
     Failure(PodFailure<'a>),
     /// The replacement may start once these restart counts, which include the exit, are stored.
     Restart(RestartCounts),
@@ -44,13 +44,15 @@ fn is_workload_failure(group: &GroupContext<'_>, leader: &Pod) -> bool {
         && group.snapshot.lost_nodes.get(leader).is_none()
 }
 
-/// Returns whether the exit of a Hash leader is handled like a worker's failure, with the restart
-/// limit and the backoff. The workload must be at fault, and the replacement must be able to wait.
+/// Returns whether the exit of a leader with Hash identity is subject to `maxGroupRestarts` and
+/// `restartBackoff`, like a worker's failure. The workload must be at fault, and the new leader
+/// must get a scheduling gate, so that it can wait for the backoff.
 pub(super) fn counts_exit(group: &GroupContext<'_>) -> bool {
     is_workload_failure(group, group.leader) && is_replacement_gated(group)
 }
 
-/// Returns the exit of `leader` as a failure. It gets the same action as the deletion of a worker.
+/// Returns the exit of `leader` as a failure. If the workload is at fault, `failurePolicy.rules`
+/// select the action, as for a deleted worker.
 pub(super) fn failure<'a>(group: &GroupContext<'_>, leader: &'a Pod) -> PodFailure<'a> {
     let action = if is_workload_failure(group, leader) {
         rules::action(group, leader, None)
@@ -63,8 +65,9 @@ pub(super) fn failure<'a>(group: &GroupContext<'_>, leader: &'a Pod) -> PodFailu
     }
 }
 
-/// Returns whether the replacement of an exited leader will have a scheduling gate. A pod with
-/// `nodeName` cannot be gated, so its failed replacements would pile up during a backoff.
+/// Returns whether the replacement of an exited leader will have a scheduling gate, which makes it
+/// wait for the restart backoff. A pod with `nodeName` cannot have one, so replacements would start
+/// at once, fail and pile up.
 // Test: `rejected_hash_leader_is_deleted_at_once_if_it_is_old_or_its_replacement_has_no_gate`.
 pub(super) fn is_replacement_gated(group: &GroupContext<'_>) -> bool {
     let template = group.lws.spec.leader_worker_template.leader_template();
@@ -87,8 +90,8 @@ pub(super) fn inherited<'a>(group: &GroupContext<'a>, timers: &Timers) -> Option
         return None;
     }
     let mut counts = group.restart_counts().ok()?;
-    // Skip an exit that an earlier reconcile has already counted. Otherwise the same exit would be
-    // checked against the raised count, and could exceed `maxGroupRestarts`.
+    // Skip an exit that an earlier reconcile has already counted as a restart. Counting it twice
+    // could wrongly exceed `maxGroupRestarts`.
     // Test: `ordinal_replacement_that_needs_no_backoff_is_kept`.
     if counts.is_charged(revision, index, &previous.meta.uid) {
         return None;
@@ -136,8 +139,9 @@ pub(super) fn predecessor_entry(snapshot: &GroupSnapshot) -> Option<RecentFailur
     ))
 }
 
-/// Returns the UID of the previous, failed leader once the cache can forget it: when this reconcile
-/// reports the failure (`is_reported`), or when no replacement has appeared in time.
+/// Returns the UID of the group's previous, failed leader if the cache can now forget that pod. It
+/// can if this reconcile reports the failure (`is_reported`), or if no replacement has appeared in
+/// time.
 pub(super) fn handled_leader(
     snapshot: &GroupSnapshot,
     is_reported: bool,

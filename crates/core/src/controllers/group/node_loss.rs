@@ -88,8 +88,8 @@ impl<'a> LostPod<'a> {
     /// then.
     ///
     /// Returns false for a pod that was created after the report, which can happen if it tolerates
-    /// the node's taints. Otherwise its group could crash forever without a backoff or restart
-    /// limit.
+    /// the node's taints. Otherwise all crashes of its group would be blamed on the node, and no
+    /// backoff or restart limit would ever apply.
     // Tests: `crash_during_the_shutdown_of_a_peers_node_is_not_counted`,
     // `crash_is_counted_if_the_node_was_not_ready_before_the_pod_existed`.
     fn is_interrupted_by_kubelet(self) -> bool {
@@ -101,8 +101,9 @@ impl<'a> LostPod<'a> {
 
     /// Returns whether `delay` has passed since `start`, and otherwise requeues for that moment.
     ///
-    /// The delay starts no earlier than the loss of the node, or the end of a cluster-wide outage.
-    /// After an outage, nodes return one by one, so the last ones get the full delay to come back.
+    /// `start` is moved forward to the loss of the node or the end of a cluster-wide outage, if
+    /// those are later. Nodes return one by one after an outage, so this gives the last ones time
+    /// to come back.
     // Test: `delay_restarts_after_a_cluster_wide_outage`.
     fn is_due(
         self,
@@ -131,9 +132,10 @@ fn policy(lws: &Lws) -> Option<&FailurePolicy> {
 /// Returns a pod whose lost node requires the group to be recreated, normally after
 /// `nodeLost.afterSeconds`.
 ///
-/// If the group `has_failed`, there is no wait. Pods often crash soon after a peer's node is lost,
-/// and that must not count as a restart. If the node is [shutting
-/// down](LostPod::is_interrupted_by_kubelet), this applies even without a `failurePolicy`.
+/// If the group `has_failed`, the pod is returned at once. Pods often crash soon after a peer's
+/// node is lost, and such a crash must not count as a restart. Without a `failurePolicy`, a pod is
+/// returned only if the group has failed and the node is [shutting
+/// down](LostPod::is_interrupted_by_kubelet).
 // Test: `pod_that_crashes_after_the_loss_uses_no_restart_limit`.
 pub(super) fn lost_member<'a>(
     group: &GroupContext<'a>,
@@ -173,9 +175,9 @@ pub(super) fn lost_member<'a>(
         if !is_due {
             continue;
         }
-        // Requeue if the group has no pod left on this node, because Node updates then do not
-        // trigger a reconcile. A retry is needed if the API server shows that the node is Ready
-        // again.
+        // If the API server shows that the node is Ready again, the recreation is aborted and the
+        // group needs another reconcile. Node updates trigger none if the group has no pod left on
+        // the node, so requeue.
         // Test: `check_of_a_deleted_workers_node_requeues_the_group`.
         if snapshot.pods().all(|other| other.node != pod.node) {
             timers.requeue(Duration::from_secs(1));
@@ -228,17 +230,19 @@ fn has_waited(
 /// A pod on a lost node that keeps a deletion from finishing, because no kubelet can confirm its
 /// exit.
 pub(super) enum StuckPod<'a> {
-    /// The leader is terminating, and the garbage collector would delete this worker StatefulSet
-    /// only after the leader is gone. The workers would keep their accelerators until then, so lws
-    /// deletes them. The pod is the leader or worker whose node is lost.
+    /// The workers must be deleted now. Their leader is terminating, and the garbage collector
+    /// would delete this StatefulSet, and so free their accelerators, only once the leader is gone.
+    /// The first field is the leader or worker whose node is lost.
     BlocksWorkers(LostPod<'a>, &'a StatefulSet),
     /// A pod on an unreachable or deleted node that is due for a force deletion.
     Unreachable(LostPod<'a>, &'a Lws),
 }
 
-/// Returns the deletions that lost nodes make necessary: of a stuck leader's workers, and force
-/// deletions of pods. Workers are kept if deleting them would also delete their
-/// PersistentVolumeClaims.
+/// Returns the deletions that lost nodes make necessary:
+///
+/// - The workers of a terminating leader, unless that would also delete their
+///   PersistentVolumeClaims.
+/// - Force deletions of terminating pods.
 // Test: `workers_of_a_stuck_leader_are_kept_while_their_deletion_would_delete_claims`.
 pub(super) fn stuck_pods<'a>(
     snapshot: &'a GroupSnapshot,
@@ -259,9 +263,9 @@ pub(super) fn stuck_pods<'a>(
     stuck
 }
 
-/// Returns the terminating leader if it is on a lost node and its workers should no longer wait for
-/// it. That is normally at the end of its grace period. Returns `None` if the Node was deleted,
-/// because Kubernetes then removes the leader.
+/// Returns the terminating leader if it is on a lost node and it is time to delete its workers,
+/// normally at the end of its grace period. Returns `None` if the Node was deleted, because
+/// Kubernetes then removes the leader.
 // Tests: `workers_of_a_leader_terminating_on_a_lost_node_are_deleted_without_a_policy`,
 // `workers_do_not_wait_for_a_leader_that_was_deleted_while_unreachable`,
 // `workers_are_left_to_kubernetes_if_it_is_about_to_delete_them`.
@@ -283,8 +287,8 @@ fn due_leader<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> Option<Lo
 }
 
 /// For a group whose leader is already terminating, returns a pod whose node has been lost for
-/// `afterSeconds`. The workers are then deleted, so that an evicted group recovers from a lost node
-/// as fast as any other.
+/// `nodeLost.afterSeconds`. The caller then deletes the workers, so that the group recovers from
+/// the lost node as fast as a running group would.
 // Test: `workers_of_an_evicted_leader_stop_when_a_lost_node_would_recreate_the_group`.
 fn due_member<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> Option<LostPod<'a>> {
     let (lws, leader) = (snapshot.owning_lws()?, snapshot.leader.as_ref()?);
@@ -338,8 +342,8 @@ fn unreachable_pod<'a>(
         return Some(StuckPod::Unreachable(lost, lws));
     }
     // If the Node was deleted and the user set `nodeLost`, force-delete the pod after
-    // `afterSeconds`. Kubernetes would do the same, but about a minute later, and the replacement
-    // waits for that. No kubelet is left to use the grace period.
+    // `afterSeconds`. Kubernetes would do so only about a minute later, which delays the
+    // replacement. The grace period is skipped, because the kubelet is gone.
     // Test: `pod_on_a_deleted_node_is_force_deleted_only_under_a_policy_and_after_its_delay`.
     if lost.node == NodeState::Deleted
         && policy.node_lost.is_some()

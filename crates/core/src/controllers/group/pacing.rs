@@ -22,8 +22,9 @@ use crate::model::state::recent_failures::{STARTUP_DEADLINE_EXCEEDED, UNREADY_DE
 use crate::model::{GroupView, IgnoredContainers, Lws, ObjectKey, Pod, state};
 use crate::plan::RecordedFailure;
 
-/// Recreating all groups of a set takes about this many deadline periods. A set with fewer groups
-/// recreates one group per period.
+/// If all groups of a set miss a deadline together, their recreations are spread over about this
+/// many periods, each as long as the deadline. A set with fewer groups than this recreates one
+/// group per period.
 const PERIODS: u32 = 4;
 
 /// The state of the set's other groups, which determines when a group that missed a deadline may be
@@ -32,24 +33,26 @@ const PERIODS: u32 = 4;
 pub struct PacingSnapshot {
     /// The desired number of groups.
     groups: u32,
-    /// Another group whose deadline of the same kind is running: when that deadline started, and
-    /// the group's leader. If any group has been unready longer than this one, it is such a group.
+    /// Another group that the same deadline applies to, as the start of its deadline and the key of
+    /// its leader. A group whose deadline started before this group's is preferred, because it is
+    /// recreated first.
     other_group: Option<(Timestamp, ObjectKey)>,
-    /// When a group was last recreated for missing the same deadline. The age of the newest leader
-    /// is no substitute, because a scale-up or crash loop would then delay a hung group forever.
+    /// When a group was last recreated for missing the same deadline. The newest leader's creation
+    /// time cannot be used instead: a scale-up or crash loop keeps creating leaders, so a hung
+    /// group would never be recreated.
     // Test: `only_a_recent_recreation_for_the_deadline_in_the_same_role_delays_a_group`.
     last_recreation: Option<Timestamp>,
     /// The creation time of the youngest group that has become ready.
     latest_start: Option<Timestamp>,
-    /// `unreadyDeadlineSeconds`, or the startup deadline if that is disabled.
+    /// `unreadyDeadlineSeconds`, or `startupDeadlineSeconds` if the former is disabled.
     unready_deadline: SignedDuration,
     /// `startupDeadlineSeconds`, or zero if it is not set.
     startup_deadline: SignedDuration,
 }
 
 impl PacingSnapshot {
-    /// Observes the other groups of the set. Returns `None` if no deadline of this group can be
-    /// running, or if it is the only group.
+    /// Takes a snapshot of the set's other groups. Returns `None` if neither the startup nor the
+    /// unready deadline is running for this group, or if it is the only group.
     pub(super) fn observe(
         lws: &Lws,
         leader: &Arc<Pod>,
@@ -113,10 +116,10 @@ impl PacingSnapshot {
     /// For a group that has missed a deadline, returns how long to wait before checking it again,
     /// or `None` if it is recreated now.
     ///
-    /// A quarter of the set's groups are recreated per period. The period is at first the longer of
-    /// the startup and unready deadlines. Once a new group has become ready, which shows that
-    /// recreating helps, it is the unready deadline. The next group does not wait for the previous
-    /// replacement to be ready, because that may never happen.
+    /// A quarter of the set's groups are recreated per period. At first, the period is the longer
+    /// of the startup and unready deadlines. It drops to the unready deadline once a new group has
+    /// become ready, which shows that recreating helps. The next group does not wait for the
+    /// previous replacement to be ready, because that may never happen.
     ///
     /// For example, 4 groups with an unready deadline of 120 s and a startup deadline of 1800 s
     /// become unready at 0 s. The first is recreated at 120 s. If it is ready at 700 s, the others
@@ -151,15 +154,16 @@ impl PacingSnapshot {
         } else {
             return None;
         };
-        // Check again within the unready deadline. The wait gets shorter when another group becomes
-        // ready, but that does not trigger a reconcile of this group.
+        // Check the group again after at most `unready_deadline`. Its wait gets shorter when
+        // another group becomes ready, but that triggers no reconcile of this group.
         // Test: `delayed_group_is_checked_again_within_the_unready_deadline`.
         Some(wait.min(self.unready_deadline).unsigned_abs())
     }
 }
 
-/// Returns the leaders of the groups that could still be recreated for missing a deadline. Only
-/// these groups are in the queue, because a wait for any other group would never end.
+/// Returns the leaders of the groups that could still be recreated for missing a deadline. A group
+/// waits its turn only behind these, because it would wait forever behind a group that is never
+/// recreated.
 // Tests: `group_waits_only_for_an_earlier_one_that_the_deadline_can_recreate`,
 // `starting_group_waits_only_for_an_earlier_one_that_the_deadline_can_recreate`.
 fn candidates<'a>(
@@ -250,8 +254,9 @@ fn has_startup_deadline(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
         && (!lacks_workers || spec.startup_policy() == StartupPolicy::LeaderReady)
 }
 
-/// Returns when a group of `lws` was last recreated for `reason`. Checks both the leaders' failure
-/// annotations and `status.recentFailures`, because the annotation disappears with its leader.
+/// Returns the last time at which a group of `lws` was recreated for `reason`. Checks both the
+/// leaders' failure annotations and `status.recentFailures`, because the annotation disappears with
+/// its leader.
 fn last_recreation(lws: &Lws, reason: &str, cache: &Cache) -> Option<Timestamp> {
     let recorded = cache
         .leaders_of(lws.key())

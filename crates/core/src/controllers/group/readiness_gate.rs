@@ -58,9 +58,9 @@ pub(super) fn assess<'a>(
     }
     let mut pods = open_gates(snapshot);
     let cause = cause_to_verify(snapshot, &pods);
-    // Initialize the condition to False on the leader only, since a missing condition also means
-    // not ready. With Ordinal identity, wait until the worker StatefulSet exists. Until then, the
-    // removal of the scheduling gate may change the leader's resourceVersion.
+    // A missing `group-ready` condition already means not ready, so initialize it to False only on
+    // the leader. With Ordinal identity, do so only once the worker StatefulSet exists. An earlier
+    // write could conflict with the removal of the leader's scheduling gate.
     // Tests: `worker_sts_is_named_after_the_leader_hostname`,
     // `leader_does_not_wait_for_its_own_gate`.
     let has_workers =
@@ -89,8 +89,8 @@ pub(super) fn close_if_not_serving(snapshot: &GroupSnapshot) -> Option<GateUpdat
 /// Sets `group-ready` to True on the pods of a group that can serve.
 fn open<'a>(snapshot: &'a GroupSnapshot, leader: &'a Pod) -> Option<GateUpdate<'a>> {
     // Mark the group as ready only if this leader's StatefulSet owns all workers, because a
-    // previous leader's workers have the same names. A group that is already ready stays so,
-    // because an owner may only be uncached or awaiting adoption.
+    // previous leader's workers have the same names. Otherwise change nothing: a ready group stays
+    // ready, because its StatefulSet may just be uncached or not adopted yet.
     // Tests: `workers_of_a_previous_leader_do_not_open_the_gate`,
     // `group_stays_ready_while_its_sts_is_uncached`.
     let sts = snapshot.owned_worker_sts();
@@ -98,9 +98,9 @@ fn open<'a>(snapshot: &'a GroupSnapshot, leader: &'a Pod) -> Option<GateUpdate<'
     if !named_workers(snapshot).all(is_owned) {
         return None;
     }
-    // Mark the leader as ready last, because that lets a rollout continue. During a rolling update
-    // of the worker StatefulSet, hold back only the leader, because that update needs ready
-    // workers.
+    // Mark the leader as ready last, because a ready leader lets a rollout continue. While the
+    // worker StatefulSet has a rolling update, mark only the workers, because that update waits for
+    // them to be ready.
     // Tests: `leader_gate_opens_last_and_only_closing_needs_an_unchanged_pod`,
     // `gates_of_workers_do_not_block_an_update_of_their_stateful_set`.
     let mut pods: Vec<&Pod> = named_workers(snapshot).collect();
@@ -149,14 +149,16 @@ fn named_workers(snapshot: &GroupSnapshot) -> impl Iterator<Item = &Pod> {
         .filter(|pod| snapshot.has_worker_name(pod))
 }
 
-/// Returns the pod or node that makes the group unready, so that it can be verified before the
-/// `open` pods are marked unready. Returns `None` if no check is needed.
+/// Returns the pod or node that makes the group unready, so that it can be verified with the API
+/// server before `group-ready` is set to False on the pods in `open`. Returns `None` if no check is
+/// needed.
 // Test: `gates_close_after_one_check_of_the_cause_unless_it_needs_none`.
 fn cause_to_verify<'a>(snapshot: &'a GroupSnapshot, open: &[&Pod]) -> Option<Unreadiness<'a>> {
     let first_written = open.first()?;
     let group = snapshot.view()?;
     let members = || group.named_members(&snapshot.workers);
-    // A terminating pod needs no check, because a deletion cannot be undone.
+    // If a pod is terminating, the cache needs no verification, because a deletion cannot be
+    // undone.
     if members().any(|pod| pod.meta.is_terminating()) {
         return None;
     }
@@ -165,8 +167,8 @@ fn cause_to_verify<'a>(snapshot: &'a GroupSnapshot, open: &[&Pod]) -> Option<Unr
         let lost = members().find_map(|pod| LostPod::find(snapshot, pod))?;
         return Some(Unreadiness::Node(lost));
     };
-    // If the unready pod is the first one to be written, the resourceVersion precondition of that
-    // write already verifies it.
+    // If the unready pod is the first to be patched, it needs no separate check. The patch's
+    // resourceVersion precondition fails if the cached pod is stale.
     if first_written.key() == unready.key() {
         return None;
     }

@@ -34,7 +34,8 @@ pub struct GroupPlan {
     pub creates_workers_for: Option<Uid>,
     /// The entry for `status.recentFailures`, valid once all steps have succeeded.
     pub failure: Option<RecentFailure>,
-    /// The deleted Nodes that no earlier reconcile has noticed, so the cache must record the time.
+    /// The names of the Nodes that this reconcile is the first to find deleted. The cache records
+    /// the current time as their deletion time.
     pub deleted_nodes: Vec<Arc<str>>,
 }
 
@@ -105,9 +106,9 @@ pub fn plan(snapshot: &GroupSnapshot, now: Timestamp) -> GroupPlan {
 
 /// Adds the writes that carry out `verdict` to `plan`.
 ///
-/// If the verdict needs no writes, this updates the readiness gates, so that a group that cannot
-/// serve stops receiving traffic. Otherwise the next reconcile updates them, because the writes
-/// change the resourceVersion that the update requires.
+/// For `Wait` and `Invalid`, this still sets `group-ready` to False if the group cannot serve, so
+/// that it stops receiving traffic. Verdicts that delete or annotate pods leave that to the next
+/// reconcile, because their writes would break that update's resourceVersion precondition.
 fn emit(snapshot: &GroupSnapshot, verdict: GroupVerdict<'_>, now: Timestamp, plan: &mut Plan) {
     match verdict {
         GroupVerdict::Wait => emit_gates(readiness_gate::close_if_not_serving(snapshot), now, plan),
@@ -146,8 +147,8 @@ fn emit(snapshot: &GroupSnapshot, verdict: GroupVerdict<'_>, now: Timestamp, pla
             plan.steps.push(respond::store_counts(&group, &counts));
         }
         GroupVerdict::Respond(group, response) => emit_response(&group, response, now, plan),
-        // These two removals may use `crashGracePeriodSeconds`: after a lost node, or if the leader
-        // exits during the backoff that follows a crash.
+        // `crashGracePeriodSeconds` can apply to these two removals. For `LeaderExited`, it applies
+        // if the leader exited during the restart backoff after a crash.
         // Test: `grace_period_after_a_crash_applies_if_the_leader_exits_later`.
         GroupVerdict::Recreate(
             group,
@@ -193,8 +194,8 @@ fn emit_response(group: &GroupContext<'_>, response: Response, now: Timestamp, p
                 .extend(exhausted::terminate(group, Some(cause), now));
         }
         Response::ExhaustedByMaxRestarts(cause) => {
-            // First verify that the cached restart limit and count are current, because only a user
-            // can recover an exhausted group.
+            // First verify that the cached restart limit and count are current, because a group
+            // that is stopped by mistake stays down until a user recovers it.
             // Test: `group_is_not_exhausted_by_a_stale_limit`.
             plan.steps
                 .push(check_owner(Kind::LeaderWorkerSet, &group.lws.meta));
@@ -229,8 +230,8 @@ fn recent_failure(
     if let Some(recorded) = RecordedFailure::read(leader) {
         return Some(status_entry(lws, leader, &recorded.cause, recorded.time.0));
     }
-    // Report an evicted or preempted leader here, because Kubernetes replaces it without any action
-    // by this controller.
+    // Report an evicted or preempted leader whatever the verdict, because Kubernetes replaces it
+    // without any action by this controller.
     if (leader.meta.is_terminating() || leader.is_terminal())
         && let Some(time) = leader.conditions.disrupted_at()
     {
@@ -256,12 +257,12 @@ fn recent_failure(
 }
 
 /// Returns the `status.recentFailures` entry for a leader that was evicted or preempted at `time`.
-/// Returns `None` for a surge eviction, in which lws starts a replacement first.
+/// Returns `None` for a surge eviction (one for which lws first starts a replacement group).
 fn disruption_entry(lws: &Lws, leader: &Pod, time: Timestamp) -> Option<RecentFailure> {
     let mut cause = PodFailure::new(leader, FailureKind::Deleted).cause();
     if &*leader.reason == EVICTED && lws.spec.disruption_policy.is_some() {
-        // A surge eviction is not a failure. The `SurgeEviction` condition and its events report
-        // it.
+        // A surge eviction (one for which lws first starts a replacement group) is not a failure.
+        // The `SurgeEviction` condition and its events report it.
         if state::eviction_requested_at(&leader.meta).is_some() {
             return None;
         }

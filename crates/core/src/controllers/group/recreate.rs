@@ -1,5 +1,5 @@
-//! Deletes the pods of a failed group, with a shorter grace period if its requests can no longer
-//! finish.
+//! Deletes the pods of a failed group, with a shorter grace period if the requests that it is
+//! serving can no longer finish.
 
 use jiff::Timestamp;
 use lws_api::failure::FailureAction;
@@ -14,9 +14,9 @@ use crate::plan::{Intent, OnError, PodFailureKind, Propagation, Reason, Recorded
 
 /// Builds the steps that delete a group in which a pod failed.
 ///
-/// If `failurePolicy.crashGracePeriodSeconds` applies, the workers are deleted first, with that
-/// grace period. Otherwise the garbage collector would delete them with their full period, which a
-/// second deletion cannot shorten once the kubelet has started.
+/// If `failurePolicy.crashGracePeriodSeconds` applies, the workers are deleted before the leader,
+/// with that grace period. The garbage collector would give them their full grace period, which
+/// cannot be shortened once the kubelet has begun to stop them.
 // Test: `crash_deletes_workers_first_and_never_extends_a_grace_period`.
 pub(super) fn after_failure(
     group: &GroupContext<'_>,
@@ -26,8 +26,8 @@ pub(super) fn after_failure(
     let mut steps = removal.guards(group.lws);
     let mut leader_grace_period = None;
     if let Some(seconds) = crash_grace_period(group, removal) {
-        // Do not shorten the grace period of a pod on a lost node, because
-        // `forceDeleteAfterSeconds` counts from the end of that period.
+        // Do not shorten the grace period of a pod on a lost node. `forceDeleteAfterSeconds` counts
+        // from the end of that period, so the pod would be force-deleted too early.
         // Test: `lost_node_shortens_the_grace_period_of_the_pods_on_other_nodes`.
         let is_shortened = |pod: &Pod| {
             pod.grace_period_seconds > seconds
@@ -39,8 +39,9 @@ pub(super) fn after_failure(
             .filter(|pod| !pod.is_leader() && is_shortened(pod))
             .collect();
         if !workers.is_empty() {
-            // Store the cause on the leader before deleting the workers. If the manager then stops
-            // and the node returns, the deleted workers do not count as a restart.
+            // Store the cause on the leader before deleting the workers. Otherwise, if the manager
+            // stopped here and the node returned, the deleted workers would look like a new failure
+            // and count as a restart.
             // Test: `interrupted_recreation_is_not_counted_if_the_node_returns`.
             if let Removal::NodeLost(cause, _) = removal {
                 let action = FailureAction::RecreateGroupAndIgnoreMaxRestarts;

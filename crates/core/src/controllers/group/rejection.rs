@@ -1,16 +1,15 @@
-//! Enforces `restartBackoff` while a kubelet [rejects](Pod::is_rejected) every new pod.
+//! Enforces `restartBackoff` while a kubelet [refuses to run](Pod::is_rejected) (rejects) every new
+//! pod.
 //!
 //! Kubernetes replaces a rejected pod at once, and the scheduler tends to pick the same node again.
 //! The controller ends that loop differently for each kind of pod:
 //!
-//! | Rejected pod | What Kubernetes does | What lws does during the backoff |
-//! |---|---|---|
-//! | Worker | Deletes and recreates it | Deletes the worker StatefulSet |
-//! | Hash leader | Keeps it, and creates a gated replacement | Keeps the replacement gated |
-//! | Ordinal leader | Deletes it, and creates a gated replacement | Treats that pod as failed |
+//! - Worker: lws deletes the worker StatefulSet during the backoff.
+//! - Leader with Hash identity: the replacement keeps its scheduling gate during the backoff.
+//! - Leader with Ordinal identity: [`leader_exit`] treats the replacement as failed, so it waits
+//!   for the backoff too.
 //!
-//! A rejected leader has not run, so it does not count as a restart. [`leader_exit`] applies the
-//! failure of an Ordinal leader to its replacement.
+//! A rejected leader has not run, so it does not count as a restart.
 
 use super::context::{GroupContext, Timers};
 use super::leader_exit;
@@ -31,9 +30,11 @@ pub(super) fn hash_backoff(group: &GroupContext<'_>, timers: &mut Timers) -> Opt
     }
 }
 
-/// Returns the worker StatefulSet to delete during a restart backoff. It is deleted if a kubelet
-/// rejected one of the group's pods, or if the leader has exited. A rollout or scale-down would not
-/// remove an exited leader's workers.
+/// Returns the worker StatefulSet if it must be deleted during a restart backoff, which is in two
+/// cases:
+///
+/// - A kubelet refused to run one of the group's pods, and would keep refusing its replacements.
+/// - The leader has exited, so not even a rollout or scale-down would remove its workers.
 // Tests: `workers_are_terminated_if_another_is_rejected_during_the_backoff`,
 // `workers_of_a_hash_leader_stop_during_its_backoff`.
 pub(super) fn workers_to_stop<'a>(group: &GroupContext<'a>) -> Option<&'a StatefulSet> {

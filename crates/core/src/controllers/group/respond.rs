@@ -51,12 +51,13 @@ pub(super) enum Response {
     InvalidCounts(PlanError),
 }
 
-/// Chooses the response to a failure from the `failurePolicy` action, `maxGroupRestarts` and
+/// Chooses the response to a failure, based on the `failurePolicy` action, `maxGroupRestarts` and
 /// `restartBackoff`, in that order.
 ///
 /// For example, with `maxGroupRestarts: 2` and a base backoff of 10 s, a group that was recreated
-/// once must exist for 20 s. If it fails after 5 s, the response is `StartBackoff` for 15 s, and
-/// then `Recreate` with a count of 2. The next failure gets `ExhaustedByMaxRestarts`.
+/// once is not recreated again until it is 20 s old. If it fails after 5 s, the response is
+/// `StartBackoff` for 15 s, and then `Recreate` with a count of 2. The next failure gets
+/// `ExhaustedByMaxRestarts`.
 pub(super) fn choose(
     group: &GroupContext<'_>,
     cause: PodFailureCause,
@@ -123,9 +124,9 @@ pub(super) fn choose(
 /// Returns the time from which the restart backoff `delay` counts. This is usually the creation of
 /// the leader.
 ///
-/// For an exited leader with Hash identity, it is the exit, but at most `delay` after the creation.
-/// Such a leader may have spent its predecessor's backoff behind a scheduling gate, so a backoff
-/// from its creation could already be over.
+/// For an exited leader with Hash identity, it is the time of the exit, but at most `delay` after
+/// the creation. Such a leader may have waited behind a scheduling gate during the previous
+/// backoff. Counted from its creation, the new backoff would be cut short.
 // Test: `rejected_hash_leader_stays_for_the_backoff_without_using_the_restart_limit`.
 fn backoff_start(leader: &Pod, delay: Duration, now: Timestamp) -> Option<Timestamp> {
     let created = leader.meta.creation_timestamp?;
@@ -190,7 +191,7 @@ pub(super) fn record_failure(
         steps.push(steps::verify_unready(failed.pod));
     }
     // For an evicted leader, use the time of the eviction. `status.recentFailures` may already list
-    // it with that time, and must not list it twice.
+    // the eviction with that time, and another time would create a duplicate entry.
     let time = match failed.kind {
         FailureKind::Terminal => failed.time().unwrap_or(now),
         _ => now,

@@ -94,16 +94,17 @@ pub(super) fn worst_restart<'a>(
 /// container](Restart::is_init_retry) before the group has started, under
 /// `RecreateGroupAfterStart`.
 ///
-/// Any other early restart counts once the group has started. A peer may have connected to the
-/// process that exited, and would wait for it forever.
+/// Any other restart before the start is not ignored, and fails the group once it has started. A
+/// peer may have connected to the process that exited, and would wait for it forever.
 // Test: `after_start_forgives_init_retries_only_before_the_start`.
 fn is_forgiven(group: &GroupContext<'_>, restart: &Restart) -> bool {
     let has_started = WorkerRecord::read(&group.leader.meta).is_some_and(|record| record.started);
     restart.is_init_retry && group.recreates_on_failure() && group.waits_for_start() && !has_started
 }
 
-/// Returns a restart that must be added to the pod's [`IgnoredRestarts`] annotation. Returns `None`
-/// if there is no new restart, or if any new restart is a failure.
+/// Returns a container restart that lws ignores, but has not yet noted in the pod's
+/// [`IgnoredRestarts`] annotation. Returns `None` if there is no new restart, or if any new restart
+/// is a failure.
 pub(super) fn newly_ignored<'a>(group: &GroupContext<'_>, pod: &'a Pod) -> Option<&'a Restart> {
     if worst_restart(group, pod).is_some() {
         return None;

@@ -28,9 +28,10 @@ use crate::resources::worker_sts::worker_sts_name;
 pub struct GroupSnapshot {
     /// The leader pod, or `None` if it is gone or not cached yet.
     pub leader: Option<Arc<Pod>>,
-    /// The time from which a terminating leader counts as [stuck](Cache::stuck_at).
+    /// The time from which a terminating leader counts as [stuck](Cache::stuck_at), normally a
+    /// minute after its grace period ends.
     pub leader_stuck_at: Option<Timestamp>,
-    /// The other pods of the group, by ordinal.
+    /// The group's worker pods, sorted by ordinal.
     pub workers: Vec<Arc<Pod>>,
     /// The last observed state of each deleted worker whose deletion has not been handled yet.
     pub tombstones: Vec<Tombstone>,
@@ -64,7 +65,7 @@ pub struct GroupSnapshot {
     /// Pods named `<worker StatefulSet>-<ordinal>`, with that ordinal. Empty if the StatefulSet
     /// exists.
     pub pods_with_worker_names: Vec<(u32, Arc<Pod>)>,
-    /// The StatefulSets that control any of the pods above.
+    /// The StatefulSets that control any pod in this snapshot.
     pub controllers: Vec<Arc<StatefulSet>>,
     /// The UIDs of the terminating StatefulSets in `controllers` that may still own a
     /// PersistentVolumeClaim.
@@ -84,12 +85,12 @@ pub struct GroupSnapshot {
     /// because its image is missing. Computed only while the set has `status.reclaims`.
     pub cannot_serve: bool,
     /// The state of the set's other groups, which can delay this group's recreation after a missed
-    /// deadline.
+    /// startup or unready deadline.
     pub pacing: Option<PacingSnapshot>,
     /// Whether the group is serving, and its `disruptionPolicy` allows at least one group to be
     /// down.
     pub is_evictable: bool,
-    /// The log of failures by node, if `capacityPolicy.avoidNodes` is set.
+    /// The log of group failures that count against nodes, if `capacityPolicy.avoidNodes` is set.
     pub failure_log: Option<FailureLog>,
     /// The gang scheduling objects of this group.
     pub gangs: GangSnapshot,
@@ -166,8 +167,8 @@ fn observe_leader(leader: &Arc<Pod>, cache: &Cache, snapshot: &mut GroupSnapshot
     if let Some(lws_key) = leader.meta.lws_key() {
         let index = leader.meta.label(label::GROUP_INDEX);
         snapshot.pods_with_index = cache.pods_with_index(&lws_key, index).cloned().collect();
-        // The other leaders are needed only to decide whether an exhausted group with Hash identity
-        // can be removed.
+        // The other leaders are needed only with Hash identity, to decide whether an exhausted
+        // group (one that may not restart again) can be removed.
         if leader.is_exhausted() && leader.is_hash() {
             snapshot.leaders = cache.leaders_of(&lws_key).cloned().collect();
         }
@@ -290,7 +291,8 @@ impl GroupSnapshot {
     }
 
     /// Returns whether `pod` belongs to a workload that `lws` does not own, whatever its name and
-    /// labels. Returns false if the pod's controller is gone, so that lws can free the pod's name.
+    /// labels. Returns false if the pod's controller is gone, so that lws can force-delete a
+    /// leftover pod whose name a replacement needs.
     pub(super) fn has_foreign_controller(&self, lws: &Lws, pod: &Pod) -> bool {
         let owner = pod.meta.controller_ref.as_ref();
         if !pod.is_leader()

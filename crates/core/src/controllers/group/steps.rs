@@ -6,8 +6,8 @@ use crate::model::{Kind, Lws, Meta, Pod, StatefulSet, Target};
 use crate::plan::{Intent, Precondition, Propagation, Reason, Step, Subresource};
 
 /// Deletes a worker StatefulSet with foreground propagation, and reports that in an event on `lws`.
-/// The StatefulSet must be unchanged, so that this cannot override a later deletion with
-/// `--cascade=orphan`.
+/// The StatefulSet must be unchanged, so that a stale cache cannot make lws override a user's
+/// deletion with `--cascade=orphan`.
 pub(super) fn delete_stateful_set(lws: Option<&Lws>, sts: &StatefulSet, reason: Reason) -> Step {
     let intent = Intent::delete(
         Target::of(Kind::StatefulSet, &sts.meta),

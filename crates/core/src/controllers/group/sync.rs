@@ -21,8 +21,8 @@ pub(super) struct GroupSync<'a> {
     record: Option<MissingAnnotation<'a>>,
     /// Whether all pods are ready for the first time, which ends the startup deadline.
     completes_startup: bool,
-    /// The [`UnreadyRecord`] annotation that the leader should have. It stores when the running
-    /// deadline began.
+    /// The [`UnreadyRecord`] annotation that the leader should have. It stores the start time of
+    /// the current startup or unready deadline.
     unready: Option<UnreadyRecord>,
     /// Whether a pod has failed, but `RecreateGroupAfterStart` keeps the group until all its pods
     /// have started.
@@ -52,14 +52,16 @@ pub(super) fn assess<'a>(
 ) -> GroupSync<'a> {
     let gates = match children.workers {
         // If this reconcile writes the Service or a PodGroup, leave the readiness gates to the next
-        // one. Otherwise update them now, because the workers may be blocked for a long time.
+        // reconcile. Otherwise update them now, even if the workers cannot be created, because that
+        // can last a long time.
         // Test: `service_conflict_does_not_block_readiness`.
         Workers::Unprepared(_) if children.has_changes() => None,
         _ => readiness_gate::assess(group, children.creates_workers()),
     };
-    // Write the annotations only if nothing else changes, because another write could invalidate
-    // their resourceVersion precondition. Store ignored restarts before the worker UIDs: once those
-    // mark the group as started, retries of init containers count as failures.
+    // Write these annotations only in a reconcile with no other changes, which could break their
+    // resourceVersion precondition. Store the ignored restarts first. Storing the worker UIDs marks
+    // the group as started, and an unrecorded retry of an init container would then count as a
+    // failure.
     // Test: `ignored_restart_is_recorded_before_the_worker_uids`.
     let record = if children.has_changes() || gates.is_some() {
         None
@@ -118,9 +120,9 @@ fn completes_startup(group: &GroupContext<'_>) -> bool {
         && group.are_containers_ready()
 }
 
-/// Returns the annotation that stores when the group's running deadline began, or `None` if the pod
-/// statuses already show that. `delayed_since` is set if the deadline has passed, but other groups
-/// are recreated first.
+/// Returns the annotation that records since when the group has been unready, or `None` if the pod
+/// statuses already show that time. `delayed_since` has a value if the group has missed its startup
+/// or unready deadline and waits for other groups to be recreated first.
 pub(super) fn unready_record(
     group: &GroupContext<'_>,
     delayed_since: Option<Timestamp>,
@@ -135,7 +137,7 @@ pub(super) fn unready_record(
 }
 
 impl GroupSync<'_> {
-    /// Adds the writes, events and errors.
+    /// Adds the writes, events and errors for these changes to `plan`.
     pub(super) fn emit(self, group: &GroupContext<'_>, now: Timestamp, plan: &mut Plan) {
         let leader = group.leader;
         if self.has_postponed_failure {
@@ -173,8 +175,8 @@ impl GroupSync<'_> {
 /// Stores the digest of the workers' UIDs ([`WorkerRecord`]) on the leader.
 ///
 /// The patch has no resourceVersion precondition, which would often fail because the scheduler and
-/// the kubelet update the leader at this time. A stale cache is harmless: `workers` were once this
-/// leader's complete group, so losing any of them is a failure.
+/// the kubelet update the leader at this time. A stale cache is harmless: if one of `workers` is
+/// already gone, the group really has lost a worker.
 // Test: `recording_the_worker_uids_does_not_conflict_with_updates_of_the_leader`.
 fn record_workers(leader: &Pod, workers: &[&Pod], started: bool) -> Step {
     let record = WorkerRecord::encode(&leader.meta, workers, started);

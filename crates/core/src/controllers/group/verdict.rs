@@ -29,8 +29,8 @@ const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// How often to recheck a group while another controller has yet to update the owners of its
 /// objects.
 const OWNERSHIP_INTERVAL: Duration = Duration::from_secs(1);
-/// The requeue delay after storing the restart counts. That write changes the LeaderWorkerSet, so
-/// it triggers no reconcile of the group.
+/// The requeue delay after storing the restart counts. A requeue is needed because they are stored
+/// on the LeaderWorkerSet, and that write triggers no reconcile of the group.
 const COUNTED_DELAY: Duration = Duration::from_millis(10);
 /// How often to retry an eviction that the API server refuses. `kubectl drain` uses the same
 /// interval.
@@ -51,7 +51,8 @@ pub(super) enum GroupVerdict<'a> {
         /// The pods from which to remove the exhausted-group finalizer, in order.
         retained: Vec<&'a Pod>,
     },
-    /// Stop or release a group that may not restart again.
+    /// Stop a group that may not restart again, or remove its finalizers so that it can be
+    /// replaced.
     Exhausted(GroupContext<'a>, Exhausted<'a>),
     /// Store a failure in an annotation on the leader. The next reconcile responds to it.
     StoreFailure(GroupContext<'a>, PodFailure<'a>),
@@ -109,8 +110,8 @@ impl<'a> GroupVerdict<'a> {
     }
 }
 
-/// Decides what to do with a group. Handles groups that are being deleted, are exhausted or belong
-/// to another workload, and passes all others to [`assess_live`].
+/// Decides what to do with a group. Handles groups that are being deleted, may not restart again or
+/// belong to another workload, and passes all others to [`assess_live`].
 pub(super) fn assess<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> Assessment<'a> {
     let all_tombstones = || snapshot.tombstone_uids().collect();
     let lws = match snapshot.owning_lws() {
@@ -119,8 +120,9 @@ pub(super) fn assess<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> As
         // forever.
         // Test: `exhausted_group_is_finalized_when_its_namespace_terminates`.
         Some(lws) if !lws.meta.is_terminating() && !snapshot.namespace_terminating => lws,
-        // The LeaderWorkerSet may be missing only because its watch lags, so keep the tombstones of
-        // deleted workers. If the set is really gone, they are dropped with the leader.
+        // The LeaderWorkerSet may be missing only because its watch lags, so the cache must keep
+        // remembering the deleted workers. If the set is really gone, they are forgotten when the
+        // leader is deleted.
         // Test: `tombstone_is_kept_until_the_set_is_cached`.
         _ if snapshot.has_uncached_lws() => {
             return assess_deleted(snapshot, timers).keeping_tombstones();
@@ -192,19 +194,18 @@ pub(super) fn assess<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> As
 ///
 /// These are all the reasons to recreate a group, in order of precedence:
 ///
-/// | Reason | Decided in | Restart limit and backoff |
-/// |---|---|---|
-/// | A Hash leader exited, unless [`counts_exit`] | [`assess_exited_leader`] | Backoff if rejected |
-/// | A failure is stored on the leader | This function | Apply |
-/// | The previous Ordinal leader exited | This function | Apply |
-/// | A node is lost | [`assess_pods`] | Do not apply |
-/// | A container restarted, or a pod was deleted or exited | [`assess_pods`] | Apply |
-/// | A pod missed a deadline | [`assess_pods`] | Apply |
-/// | lws reclaims the group's capacity | [`assess_scheduling`] | Do not apply |
-/// | The workers are in another gang than the leader | [`assess_scheduling`] | Do not apply |
+/// 1. With Hash identity, the leader exited, and that [does not count as a restart](counts_exit).
+/// 2. An earlier reconcile stored a failure on the leader.
+/// 3. With Ordinal identity, the previous leader exited.
+/// 4. A node is lost ([`assess_pods`]).
+/// 5. A container restarted, or a pod was deleted or exited ([`assess_pods`]).
+/// 6. A pod missed a deadline ([`assess_pods`]).
+/// 7. lws frees the group's capacity for other groups ([`assess_scheduling`]).
+/// 8. The leader and the workers are in different PodGroups ([`assess_scheduling`]).
 ///
-/// Where the limit and the backoff apply, the group may wait or be stopped instead, and
-/// `restartPolicy: None` disables the reason. [`Removal`] defines how each deletion is carried out.
+/// For 2, 3, 5 and 6, `restartBackoff` can delay the recreation, and `maxGroupRestarts` or
+/// `restartPolicy: None` can prevent it. For 1, the backoff applies if a kubelet refused to run the
+/// leader. [`Removal`] defines how each deletion is carried out.
 fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'a> {
     let at_own_revision = GroupContext::new(group.snapshot, group.lws, group.leader).at_revision();
     if group.has_exited_hash_leader() && !at_own_revision.as_ref().is_ok_and(counts_exit) {
@@ -242,9 +243,9 @@ fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'
     }
 }
 
-/// Recreates a Hash group whose leader has exited, without counting a restart. The ReplicaSet never
-/// deletes an exited pod, so the workers would otherwise keep running. If a kubelet rejected the
-/// leader, the restart backoff passes first.
+/// Recreates a group with Hash identity whose leader has exited, without counting a restart. The
+/// ReplicaSet never deletes an exited pod, so the workers would otherwise keep running. If a
+/// kubelet refused to run the leader, this first waits for the restart backoff.
 // Tests: `leader_in_phase_failed_is_deleted`, `leader_that_ends_with_its_node_is_not_counted`.
 fn assess_exited_leader<'a>(group: GroupContext<'a>, timers: &mut Timers) -> GroupVerdict<'a> {
     if let Some(response) = rejection::hash_backoff(&group, timers) {
@@ -294,8 +295,9 @@ fn assess_pods<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'
     assess_scheduling(group, &detection, delayed_since, timers).handling(handled)
 }
 
-/// Recreates the group if lws reclaims its capacity or its gang is split, and otherwise keeps it.
-/// `delayed_since` is set if the group has missed a deadline, but other groups are recreated first.
+/// Recreates the group if other groups need its capacity, or if its leader and workers are in
+/// different PodGroups. Otherwise keeps it. `delayed_since` is set if the group has missed a
+/// deadline, but other groups are recreated first.
 fn assess_scheduling<'a>(
     group: GroupContext<'a>,
     detection: &Detection<'_>,
@@ -322,9 +324,9 @@ fn assess_scheduling<'a>(
     GroupVerdict::Keep(group, Box::new(sync))
 }
 
-/// Returns the removal of the group if `status.reclaims` selects it, so that other groups can use
-/// its capacity. Returns `None` if that no longer applies, for example because the group has been
-/// scheduled since.
+/// Returns the removal of the group if `status.reclaims` lists it for deletion, so that other
+/// groups can use its capacity. Returns `None` if the deletion is no longer justified, for example
+/// because the group has been scheduled since.
 // Tests: `group_is_kept_if_the_reclaim_no_longer_applies`,
 // `group_is_reclaimed_only_if_it_is_selected_and_still_cannot_serve`.
 fn due_reclaim<'a>(group: &GroupContext<'a>, now: Timestamp) -> Option<Removal<'a>> {
@@ -369,9 +371,10 @@ fn assess_failure<'a>(
     mut handled_tombstones: Vec<Uid>,
     timers: &mut Timers,
 ) -> Assessment<'a> {
-    // With a `failurePolicy`, store the failure on the leader first, because the response deletes
-    // the pods that show it. Also store an eviction, which would otherwise count as a restart after
-    // the backoff. A pending recreation is already stored.
+    // Store the failure on the leader before responding, unless the restart backoff has already
+    // begun. With a `failurePolicy`, the response may delete the pods that show the cause. An
+    // eviction is always stored, because lws would otherwise forget it during the backoff and count
+    // a restart.
     // Tests: `crash_during_the_backoff_of_an_eviction_changes_neither_count_nor_grace_period`,
     // `backoff_that_predates_the_policy_ends_without_a_recorded_failure`.
     let needs_record =
@@ -380,8 +383,8 @@ fn assess_failure<'a>(
         return GroupVerdict::StoreFailure(group, failure).handling(handled_tombstones);
     }
     let response = respond::choose(&group, failure.cause(), failure.action, timers);
-    // Forget the deleted pod, unless malformed restart counts block the recreation. The retry then
-    // needs the pod's tombstone to see the failure.
+    // Let the cache forget the deleted pod, unless malformed restart counts block the recreation.
+    // In that case, the retry needs the cached pod to detect the failure again.
     // Test: `tombstone_is_kept_while_recreation_fails`.
     if !matches!(response, Response::InvalidCounts(_)) {
         let tombstones = group.snapshot.tombstone_uids();
@@ -396,9 +399,9 @@ fn assess_deleted<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> Group
     let Some(leader) = &snapshot.leader else {
         return GroupVerdict::tear_down(None, retained);
     };
-    // For an exhausted group, only remove the finalizers, even with
-    // `podTerminationPolicy: Parallel`. Its leader was deleted in the foreground, which already
-    // stops the workers.
+    // For an exhausted group (one that may not restart again), only remove the finalizers, even
+    // with `podTerminationPolicy: Parallel`. Its leader was deleted in the foreground, which
+    // already stops the workers.
     // Test: `parallel_policy_skips_exhausted_groups`.
     if leader.is_exhausted() {
         return GroupVerdict::tear_down(None, retained);

@@ -79,8 +79,8 @@ pub(super) fn write_workload(
 /// would not make by itself.
 pub(super) fn workaround_steps(lws: &Lws, workaround: &Workaround<'_>) -> Vec<Step> {
     let steps = match workaround {
-        // Use a patch, because server-side apply cannot remove `rollingUpdate` if another field
-        // manager shares it. A tool that restored the StatefulSet from a backup is one example.
+        // Switch to `OnDelete` with a patch. Server-side apply cannot remove `rollingUpdate` while
+        // another field manager, such as a backup tool, also owns that field.
         Workaround::SwitchToOnDelete(sts) => {
             let intent = Intent::patch_unchanged(Kind::StatefulSet, &sts.meta, on_delete_patch());
             vec![Step::new(Reason::GroupBlocksRollout, intent)]
@@ -100,8 +100,9 @@ pub(super) fn workaround_steps(lws: &Lws, workaround: &Workaround<'_>) -> Vec<St
         .collect()
 }
 
-/// With `whenDeleted: Delete`, checks that the parent DisaggregatedSet still exists. Otherwise the
-/// PersistentVolumeClaims of a new leader StatefulSet would never get an owner.
+/// With `whenDeleted: Delete`, checks that the parent DisaggregatedSet still exists before a leader
+/// StatefulSet is created. If it is gone, the new PersistentVolumeClaims would get no owner and
+/// never be deleted.
 fn check_before_creating_claims(context: &LwsContext<'_>, plan: &mut Plan) {
     if RetentionPolicy::new(&context.lws.spec).when_deleted
         && let Some(retention) = &context.snapshot.retention
@@ -140,9 +141,9 @@ fn apply_workload(
 ) {
     let upgrade_managed_fields =
         workload.needs_managed_fields_upgrade || workload.meta.controller_ref.is_none();
-    // Each rollout step depends on the previous write, which a stale cache may lack, for example
-    // after a leader election. So require an unchanged resource version, as the Deployment
-    // controller does. When adopting an orphan, the resource version of the LWS is checked instead.
+    // Require an unchanged resource version, as the Deployment controller does. Otherwise a stale
+    // cache, for example after a leader election, could undo the previous rollout step. When
+    // adopting an orphan, the resource version of the LWS is checked instead.
     let precondition = if workload.meta.controller_ref.is_some() {
         Precondition::unchanged(workload.meta)
     } else {
@@ -202,8 +203,8 @@ pub(super) fn write_pdbs(context: &LwsContext<'_>, plan: &mut Plan, writes: Vec<
         return;
     };
     for write in writes {
-        // Skip the staleness check of the LWS here. The reconcile makes that check once for all
-        // writes.
+        // Skip `CheckOwner`, which tests whether the cached LWS is stale. The reconcile already
+        // plans that test once for all writes.
         if !matches!(write, PdbWrite::CheckOwner) {
             plan.steps.push(pdbs.step(write).purpose(Purpose::LwsChild));
         }

@@ -33,7 +33,8 @@ pub(crate) struct LwsContext<'a> {
     pub defers_template: bool,
     /// Whether the user has paused the rollout.
     pub is_paused: bool,
-    /// Why the rollout is stopped, if `revision` is the old revision that is kept at 0 replicas.
+    /// Why the rollout is paused or stalled. Set only if it was scaled to 0 replicas, and
+    /// `revision` is therefore the old revision.
     pub kept_stop: Option<StopCause>,
     /// The name prefix of the ComputeDomains of `revision`, if its groups get any.
     domain_prefix: Option<String>,
@@ -104,8 +105,8 @@ impl<'a> LwsContext<'a> {
     /// `podTerminationPolicy: Parallel`. The annotation keeps the policy in effect after the LWS is
     /// deleted.
     ///
-    /// Only a new revision takes the value from the spec, so changing the policy restarts no pod. A
-    /// rollback takes the value from the remaining leaders of the restored revision.
+    /// An existing revision keeps its value, because changing the annotation would restart its
+    /// pods. In a rollback, the value is read from the remaining leaders of the restored revision.
     fn parallel_termination(&self) -> bool {
         let is_current = |meta: &Meta| meta.label(label::REVISION) == self.revision.key;
         if let Some(workload) = self.workload.owned()
@@ -120,10 +121,9 @@ impl<'a> LwsContext<'a> {
         self.lws.spec.pod_termination_policy() == PodTerminationPolicy::Parallel
     }
 
-    /// While the API server rejects the new template, returns the
-    /// [baseline](LeaderWorkload::baseline) (the group count before the rollout) to keep. Replicas
-    /// that were added with that template then count against `maxUnavailable` only once they are
-    /// ready.
+    /// While the API server rejects the new template, returns the [group count before the
+    /// rollout](LeaderWorkload::baseline), from which `maxUnavailable` is subtracted. If the same
+    /// edit added replicas, they raise this count only once they are ready.
     pub fn pending_baseline(&self) -> Option<u32> {
         if !self.reports_rejection() {
             return None;
@@ -149,8 +149,9 @@ pub(crate) fn current_revision(
     if workload.is_some_and(|workload| compute_domains::is_dormant(snapshot, workload)) {
         let without_domains = snapshot.lws.with_group_domains(false);
         let revision = revision_of(&without_domains, snapshot, kind, workload);
-        // Keep ignoring the request for ComputeDomains unless the template is new, so that a
-        // rollback returns to the revision key of the remaining groups.
+        // An earlier controller ignored the annotation that requests ComputeDomains. Apply it only
+        // to a template that has no revision yet. A rollback would otherwise get a new revision
+        // key, and restart the groups that it should keep.
         if !revision.template_changed || matches!(revision.object, RevisionObject::Existing(_)) {
             return revision;
         }
@@ -200,7 +201,8 @@ fn template(lws: &Lws, kind: Kind, workload: &LeaderWorkload<'_>) -> Value {
         lws,
         revision_key: workload.meta.label(label::REVISION),
         parallel_termination: workload.has_parallel_termination(),
-        // Gang annotations are derived from other fields, so they need no comparison.
+        // Leave out the gang scheduling annotations. They are derived from other fields, so they
+        // cannot reveal a template change.
         pod_group: None,
         domain_prefix: domain_prefix.as_deref(),
     };

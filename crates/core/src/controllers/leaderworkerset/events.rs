@@ -37,9 +37,8 @@ pub(super) fn creating_revision(
     Event::normal(lws, "CreatingRevision", Action::Create, message).related(revision)
 }
 
-/// Builds the `TemplateRestored` event, which says that the old revision of `effective` runs
-/// instead of the revision of `spec`. Returns `None` for a `source` that a condition already
-/// reports.
+/// Builds the `TemplateRestored` event, which says that an old revision (`effective`) runs instead
+/// of the requested revision (`spec`). Returns `None` if a status condition already explains why.
 pub(super) fn template_restored(
     spec: &LwsContext<'_>,
     effective: &LwsContext<'_>,

@@ -20,10 +20,10 @@ use crate::policies::disruption::surge_evictions::{ObservedGroup, SurgeEvictions
 pub(super) struct HashEvictionSurge<'a> {
     /// The replicas that are added to the Deployment.
     pub replicas: u32,
-    /// How many of the added replicas may be scheduled. The rest stay gated, and only keep the
-    /// ReplicaSet's size until an evicted leader is gone.
+    /// How many of the added replicas may be scheduled. The others keep their scheduling gate, and
+    /// are removed once the evicted leader is gone.
     pub slots: u32,
-    /// The leaders that the ReplicaSet should delete first when the added replicas are removed.
+    /// The leaders to delete first when the Deployment is scaled back down after an eviction.
     pub unneeded: Vec<&'a Pod>,
 }
 
@@ -35,8 +35,9 @@ pub(super) fn for_hash(
     now: Timestamp,
 ) -> HashEvictionSurge<'_> {
     let slots = requested(surge_evictions, limits, now);
-    // Keep the added replica until the evicted leader is gone. By then, the ReplicaSet has replaced
-    // that leader with a gated pod, which a scale-down deletes first.
+    // Do not scale the Deployment back down until the evicted leader is gone. By then, the
+    // ReplicaSet has replaced that leader with a gated pod, so the scale-down deletes that pod and
+    // no running group.
     // Test: `hash_replicas_stay_until_the_evicted_leader_is_gone`.
     let evicted = count(
         surge_evictions
@@ -53,9 +54,8 @@ pub(super) fn for_hash(
         .iter()
         .filter(|group| LeaderState::from_pod(&group.leader) == LeaderState::Admitted)
         .collect();
-    // A drain can be abandoned with the node still cordoned. If the eviction request has expired
-    // and the surge group is available, keep the surge group and remove the group on the cordoned
-    // node.
+    // A drain can be abandoned with the node still cordoned. Once its eviction has expired, remove
+    // the group on that node, provided that the replacement is available.
     // Test: `group_on_a_cordoned_node_is_removed_instead_of_its_available_surge_group`.
     let available_surge_groups =
         count(surge_evictions.available(now)).saturating_sub(surge_evictions.desired);
@@ -83,12 +83,13 @@ pub(super) fn for_hash(
     }
 }
 
-/// Returns how many surge groups to add to the leader StatefulSet for evictions, outside a rollout.
+/// Returns how many surge groups to add to the leader StatefulSet outside a rollout. Each stands in
+/// for an evicted or lost group.
 ///
-/// - A serving surge group stays until the evicted index is available again.
-/// - A scheduled but unready surge group is removed once the evicted index has made no progress for
-///   `waitForReplacementSeconds`. It may never start, and occupy nodes that the index needs.
-/// - An unscheduled surge group stays only while an eviction or a lost index needs it.
+/// - A serving surge group stays until the evicted group is available again.
+/// - A scheduled but unready surge group is removed once the evicted group has made no progress for
+///   `waitForReplacementSeconds`, because it may occupy the nodes that group needs.
+/// - An unscheduled surge group stays only while an eviction is waiting or a group is lost.
 pub(super) fn for_ordinal(
     surge_evictions: &SurgeEvictions,
     limits: RolloutLimits,
@@ -96,8 +97,8 @@ pub(super) fn for_ordinal(
 ) -> u32 {
     type Matches<'a> = &'a dyn Fn(&ObservedGroup) -> bool;
     let requested = requested(surge_evictions, limits, now);
-    // A StatefulSet removes its highest indexes first, so keeping one surge group also keeps all
-    // lower indexes.
+    // Returns how many replicas above `spec.replicas` keep the surge groups that are still needed.
+    // A StatefulSet removes its highest indexes first, so count up to the highest needed index.
     // Test: `scheduled_ordinal_surge_group_stays_until_the_evicted_index_is_available_or_late`.
     let keeping = |is_useful: Matches<'_>, needs_no_surge_group: Matches<'_>| {
         let desired = surge_evictions
@@ -128,8 +129,9 @@ pub(super) fn for_ordinal(
     let loading = keeping(&|surge_group| surge_group.is_placed, &|group| {
         group.is_available(now) || group.has_start_timed_out(now)
     });
-    // Add a surge group for each index that a stuck pod or a lost node blocks. Do so even during
-    // the rollout of a DisaggregatedSet, because the surge group only replaces a lost group.
+    // Add a temporary group for each group that cannot be recreated because of a stuck pod or a
+    // lost node. Do so even during the rollout of a DisaggregatedSet, because it only makes up for
+    // the lost group.
     // Test: `index_that_cannot_return_gets_a_surge_group`.
     let for_lost = surge_evictions
         .lost_indexes(now)
@@ -137,15 +139,15 @@ pub(super) fn for_ordinal(
     requested.max(serving).max(loading).max(for_lost)
 }
 
-/// Counts the surge groups for groups whose eviction was requested but has not happened yet. An
-/// Ordinal surge group gets no surge group of its own.
+/// Returns how many surge groups (replacements that start before an eviction) the pending evictions
+/// need. The eviction of an Ordinal surge group gets none.
 ///
 /// An unscheduled surge group competes for nodes and quota, and counts as unavailable in a user's
 /// PodDisruptionBudget. So it is requested only while all of these hold:
 ///
-/// - The eviction is still waiting. If the policy allows no unavailable group, that wait has no
-///   time limit.
-/// - The drain has not ended.
+/// - The eviction still waits for its replacement. If the policy allows no unavailable group, that
+///   wait has no time limit.
+/// - The node drain has not ended.
 /// - Every desired group is scheduled.
 // Tests: `pending_surge_group_ends_with_its_drain`,
 // `unscheduled_surge_group_is_requested_only_while_its_eviction_waits_and_others_are_scheduled`.

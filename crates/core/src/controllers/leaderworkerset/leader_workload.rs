@@ -21,14 +21,14 @@ use crate::revision::normalize;
 pub struct Applied {
     /// The hash of the applied configuration. It is valid only within one process.
     pub desired_hash: u64,
-    /// The UID in the response, which differs once the workload is recreated.
+    /// The UID of the workload. A different one means that the workload has been recreated since.
     pub uid: Uid,
-    /// The generation in the response, which reveals a later edit of the spec.
+    /// The generation after the apply. A higher one means that the spec has been edited since.
     pub generation: i64,
     /// The hash of the metadata in the response. It reveals metadata edits, which do not raise the
     /// generation.
     pub metadata_hash: u64,
-    /// The hash of the pod template in the response, as in [`TemplateHashes::stored`].
+    /// The hash of the pod template that the API server returned for the apply.
     pub template_hash: u64,
     /// A field that an admission webhook or policy changed in this apply, if any.
     pub mutated_field: Option<MutatedField>,
@@ -49,7 +49,7 @@ pub struct TemplateHashes {
 pub struct MutatedField {
     /// The JSON pointer to the field in the leader workload.
     pub field: &'static str,
-    /// The explanation for the user, with both values.
+    /// The explanation for the user, with the written and the stored value.
     pub message: String,
     /// The time of the write.
     pub at: Timestamp,
@@ -120,8 +120,8 @@ impl LeaderWorkload<'_> {
     /// Returns whether the stored pod template matches `template`, ignoring server defaults. An
     /// unknown template is assumed to match, which avoids a needless rollout.
     pub fn matches_template(&self, template: &Value) -> bool {
-        // Extra fields in the stored template are normally ignored. Only this controller adds these
-        // annotations, so an extra one means that the spec has changed.
+        // Fields that only the stored template has are normally ignored. But only this controller
+        // adds these annotations, so one that is no longer desired means that the spec has changed.
         let annotations = template.pointer("/metadata/annotations");
         for key in OPTIONAL_ANNOTATIONS {
             let is_desired = annotations.is_some_and(|desired| desired.get(key).is_some());
@@ -141,9 +141,9 @@ impl LeaderWorkload<'_> {
 
     /// Returns the recorded *baseline*: the number of groups before the rollout.
     ///
-    /// The minimum number of ready groups is derived from the baseline instead of `replicas`.
-    /// Groups that are added together with a new template may need the nodes of old groups, so the
-    /// rollout must not wait for them.
+    /// The rollout derives its minimum number of ready groups from the baseline instead of
+    /// `replicas`. If one edit both scales up and changes the template, the added groups may need
+    /// the nodes of old groups. Waiting for the added groups could then block the rollout.
     pub fn baseline(&self) -> Option<u32> {
         state::rollout_baseline(self.meta)
     }
@@ -179,7 +179,8 @@ pub(super) fn record_baseline(workload: &mut Value, baseline: Option<u32>) {
     json_patch::merge(workload, &patch.body());
 }
 
-/// Annotates the desired StatefulSet or Deployment with the number of surge groups for evictions.
+/// Annotates the desired StatefulSet or Deployment with the number of groups that were added to
+/// replace groups awaiting eviction.
 pub(super) fn record_eviction_surge(workload: &mut Value, eviction_surge: u32) {
     let patch = match eviction_surge {
         0 => MetadataPatch::annotation(annotation::SURGE_EVICTION_REPLICAS, None),

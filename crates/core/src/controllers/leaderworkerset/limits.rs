@@ -68,8 +68,8 @@ impl RolloutLimits {
     /// Returns the *floor*: how many groups must stay ready in a rollout that started with
     /// `baseline` groups.
     ///
-    /// Groups that were added since then do not count, because they may need the nodes of old
-    /// groups.
+    /// A scale-up during the rollout does not raise the floor, because the added groups may be
+    /// unable to start until old groups are deleted.
     pub fn floor(self, baseline: Option<u32>) -> u32 {
         let groups = baseline.unwrap_or(u32::MAX).min(self.desired_replicas);
         let unavailable = self
@@ -97,10 +97,10 @@ impl RolloutLimits {
             .min(API_MAX)
     }
 
-    /// Returns how many groups to run, including surge, while `unready` desired groups are missing,
-    /// unready or old.
+    /// Returns how many groups to run, including surge groups. `unready` counts the desired groups
+    /// that are missing, unready or old.
     ///
-    /// Near the end of a rollout, the surge shrinks to `unready - maxUnavailable`.
+    /// Near the end of a rollout, only `unready - maxUnavailable` surge groups remain.
     pub fn replicas_for(self, unready: u32) -> u32 {
         if unready > self.max_surge {
             return self.max_replicas();
@@ -112,8 +112,9 @@ impl RolloutLimits {
 
     /// Returns `maxUnavailable` for the leader StatefulSet.
     ///
-    /// It includes the surge because the StatefulSet counts starting surge leaders as unavailable.
-    /// The partition enforces the actual limit.
+    /// It includes `maxSurge`, because the StatefulSet counts starting surge leaders as
+    /// unavailable, and would otherwise delay updates. lws enforces the user's limit through the
+    /// partition.
     pub fn sts_max_unavailable(self) -> u32 {
         self.max_unavailable
             .saturating_add(self.max_surge)

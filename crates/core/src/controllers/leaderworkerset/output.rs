@@ -23,7 +23,7 @@ pub struct LwsPlan {
 }
 
 impl LwsPlan {
-    /// Creates the plan of a reconcile that does not reach the status stage.
+    /// Wraps `plan` for a reconcile that skips the regular status update.
     pub(crate) fn without_status(plan: Plan) -> Self {
         Self {
             plan,
@@ -50,8 +50,8 @@ pub(crate) struct LwsStatusInput {
 }
 
 impl LwsStatusInput {
-    /// Returns whether an old template was restored. The rollout is then incomplete, even if the
-    /// leader workload reports that all its groups are updated.
+    /// Returns whether the leader workload was reverted to an old template. The rollout is then
+    /// incomplete, even if the workload reports all its groups as updated.
     pub fn has_old_template(&self) -> bool {
         matches!(
             self.template,

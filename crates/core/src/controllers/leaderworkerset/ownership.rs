@@ -44,9 +44,9 @@ impl Corrections {
             // Objects with our labels may belong to that owner.
             // Test: `orphan_is_kept_while_the_leader_workload_is_foreign`.
             WorkloadOwnership::Foreign => return Self::default(),
-            // Check that the LWS still exists before creating its StatefulSet or Deployment.
-            // Otherwise the garbage collector would delete that workload with the leaders it
-            // adopted, and leave its new claims behind.
+            // Check that the LWS still exists before creating its StatefulSet or Deployment. If the
+            // LWS is gone, the garbage collector would delete the new workload and any leaders that
+            // it adopted, and leave its PersistentVolumeClaims behind.
             // Tests: `workload_that_would_adopt_leaders_is_created_only_for_a_current_lws`,
             // `workload_that_would_create_claims_is_created_only_for_a_current_lws`.
             WorkloadOwnership::Missing => has_claims || !snapshot.leaders.is_empty(),
@@ -250,9 +250,9 @@ fn delete_unadoptable_worker(
 
 /// Returns whether existing workers can run with `leader`.
 ///
-/// They cannot if the leader still has its scheduling gate, because they then belong to its
-/// predecessor. Their leader address must match too, which it does not after a restore into another
-/// namespace.
+/// They cannot if `leader` still has its scheduling gate, because they were then created for a
+/// previous leader. They must also have the address of `leader`, which changes in a restore into
+/// another namespace.
 // Test: `orphaned_workers_join_only_a_started_leader_that_they_were_created_for`.
 fn can_join(leader: &Pod, workers: &Meta, annotations: &CompactMap) -> bool {
     let address = format!(

@@ -33,8 +33,9 @@ use crate::status::progress::time_left;
 /// Returns the writes that move a LeaderWorkerSet one step towards its spec.
 pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
     let lws = &*snapshot.lws;
-    // Leave the pods of a deleted LWS to the garbage collector, unless another program's finalizer
-    // blocks it. Once the leaders are deleted, the group controller applies `podTerminationPolicy`.
+    // Leave the pods of a deleted LWS to the garbage collector. If its DisaggregatedSet deleted it
+    // and another program's finalizer blocks collection, delete the leader workload here, so that
+    // the old groups stop.
     if lws.meta.is_terminating() {
         let steps = ownership::stop_child_held_by_finalizer(snapshot)
             .into_iter()
@@ -119,8 +120,8 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
     }
 }
 
-/// Appends the writes that carry out `verdict`, in the order in which they are executed.
-/// `restored` is the event for a write that gives the leader workload an old template.
+/// Appends the writes that carry out `verdict`, in the order in which they are executed. `restored`
+/// is the event to emit if the leader workload is reverted to an old template.
 fn emit(
     context: &LwsContext<'_>,
     verdict: LwsVerdict<'_>,
@@ -180,8 +181,9 @@ fn emit(
     plan.steps.extend(workarounds);
 }
 
-/// Returns a write that fails if the cached LWS is stale, which skips the remaining writes. A patch
-/// of the restart counts serves as that check if one is due. Returns `None` if no check is needed.
+/// Returns a conditional write of the LWS, which fails if the cached LWS is stale and so prevents
+/// the later writes. If the restart counts have changed, their patch is that write. Returns `None`
+/// if no check is needed.
 fn spec_check(context: &LwsContext<'_>, verdict: &LwsVerdict<'_>) -> Option<Step> {
     let lws = &context.lws.meta;
     let patch = match &verdict.counts.change {
@@ -202,7 +204,8 @@ fn spec_check(context: &LwsContext<'_>, verdict: &LwsVerdict<'_>) -> Option<Step
     )
 }
 
-/// Returns the log messages about input that is ignored.
+/// Returns log messages about invalid data that the reconcile ignores, such as a leader without a
+/// valid index.
 fn warnings(snapshot: &LwsSnapshot, verdict: &LwsVerdict<'_>) -> Vec<String> {
     let lws = &snapshot.lws;
     let mut warnings = Vec::from_iter(revisions::ambiguous_keys(
@@ -249,8 +252,8 @@ fn report_gated_leaders(
 /// Returns the delay until the next time-based change, such as a group becoming available or a
 /// deadline passing.
 ///
-/// Only the stored progress deadline is considered, because writing a new one triggers another
-/// reconcile.
+/// A progress deadline that this reconcile sets needs no timer yet, because the status update
+/// triggers another reconcile.
 fn next_timer(snapshot: &LwsSnapshot, now: Timestamp) -> Option<Duration> {
     let (spec, status) = (&snapshot.lws.spec, &snapshot.lws.status);
     let delays = [

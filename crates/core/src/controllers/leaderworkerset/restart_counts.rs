@@ -12,8 +12,9 @@ use crate::model::state::RestartCounts;
 #[derive(Default)]
 pub(super) struct CountsVerdict {
     pub change: CountsChange,
-    /// Whether the cached LWS must be checked for staleness before a leader is ungated. The cache
-    /// may lack a restart count that was just stored, and the new group would then start at 0.
+    /// Whether to verify that the cached LWS is current before a leader's scheduling gate is
+    /// removed. A stale LWS may lack a restart count, and the replacement group would then count
+    /// its restarts from 0.
     pub precedes_starts: bool,
     pub warnings: Vec<String>,
 }
@@ -83,7 +84,8 @@ impl CountsVerdict {
         }
     }
 
-    /// Only logs an invalid restart count annotation, so that it does not block a rollout.
+    /// Returns a verdict that only logs `error`, so that an invalid restart count annotation does
+    /// not block a rollout.
     fn invalid(error: String) -> Self {
         Self {
             warnings: vec![error],

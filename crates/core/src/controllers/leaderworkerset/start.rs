@@ -57,20 +57,19 @@ pub(crate) enum WaitReason {
     /// The leader StatefulSet or Deployment is being deleted, which blocks the reconcile.
     // Test: `leader_waits_while_the_leader_workload_is_deleted`.
     WorkloadTerminating,
-    /// The set needs no further group, so Kubernetes is about to delete the leader. With Hash
-    /// identity, a group that [exceeded its restart limit](Pod::is_exhausted) may also occupy the
-    /// replica slot.
+    /// The leader is not needed. Either Kubernetes is about to delete it, or (with Hash identity)
+    /// it would replace a group that [exceeded its restart limit](Pod::is_exhausted).
     // Test: `foreign_and_surplus_leaders_keep_their_gates`.
     Surplus,
     /// The previous leader has failed, and `restartBackoff` delays the next attempt.
     // Test: `leader_waits_for_the_backoff_of_a_rejected_one`.
     RestartBackoff,
-    /// lws deleted the previous group to reclaim its capacity, and this replacement would take the
-    /// same nodes back.
+    /// lws deleted the previous group to free its nodes or quota for other groups. This replacement
+    /// would take them back.
     // Test: `replacement_of_a_reclaimed_group_waits_until_the_entry_or_the_policy_ends`.
     Reclaimed,
-    /// The replaced group still occupies its nodes, so the new group would need additional nodes.
-    /// With Hash identity, this applies under `groupReplacementPolicy: PostTermination`.
+    /// The group that this leader replaces is still terminating and occupies its nodes. With Hash
+    /// identity, the leader waits for that under `groupReplacementPolicy: PostTermination`.
     // Test: `leader_waits_for_the_workers_of_its_index_unless_nothing_deletes_them`.
     OldGroupTerminating { groups: usize },
     /// A paused or stalled rollout is being scaled, and the leader's ReplicaSet may be about to
@@ -161,8 +160,8 @@ pub(crate) fn starting<'a>(starts: &Starts<'a>) -> Vec<&'a Arc<Pod>> {
         .collect()
 }
 
-/// Decides for each gated leader of a StatefulSet whether its index is free to start, in order of
-/// priority.
+/// Decides for each gated leader of a StatefulSet whether it may start or must wait. Returns the
+/// decisions in start order.
 pub(super) fn ordinal_start_decisions(snapshot: &LwsSnapshot, now: Timestamp) -> Starts<'_> {
     let (lws, gates) = (&snapshot.lws, &snapshot.gates);
     let workload_replicas = snapshot.leader_sts.as_ref().map_or(0, |sts| sts.replicas);
@@ -186,8 +185,9 @@ pub(super) fn ordinal_start_decisions(snapshot: &LwsSnapshot, now: Timestamp) ->
         };
         start_decisions.push((leader, decision));
     }
-    // Start existing indexes from the highest down, because a rollout updates the highest first.
-    // Then start added indexes from the lowest up, because a scale-down removes the highest first.
+    // First start the indexes that existed before the rollout, highest first, which is the order of
+    // their update. Then start the added indexes, lowest first, because a scale-down removes those
+    // last.
     // Test: `index_that_was_updated_first_recovers_first`.
     let reused = gates.order.as_ref().map_or(0, |order| order.reused_indexes);
     start_decisions.sort_by_key(|(leader, _)| match leader.meta.group_index() {

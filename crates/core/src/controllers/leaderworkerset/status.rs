@@ -111,8 +111,8 @@ pub fn plan_status(
         summary.stalled = summary.missed_deadline(lws, now);
     }
 
-    // Advance `observedGeneration` for a rejected template too, because Helm and Flux read
-    // `Stalled` only if it is current.
+    // Advance `observedGeneration` for a rejected template too, because Helm and Flux ignore
+    // `Stalled` until the generation has been observed.
     let is_observed = results.succeeded || is_rejected;
     let update = desired_status(snapshot, status_input, &results, &summary, is_observed, now);
     let writes_status = update.status != lws.status;
@@ -135,8 +135,8 @@ pub fn plan_status(
         }
         steps.extend(obsolete.into_iter().map(history::delete));
     }
-    // Prune the restart counts only without a status write, whose new resource version would make
-    // this patch conflict. That write triggers another reconcile anyway.
+    // Prune the restart counts only if the status is not written, because the status write would
+    // make this patch conflict. A status write triggers another reconcile, which can prune them.
     if is_update_done && !writes_status {
         steps.extend(prune_restart_counts(snapshot, status_input));
     }
@@ -178,8 +178,9 @@ fn track_progress(
 ) -> Option<RolloutProgress> {
     let (lws, key) = (&snapshot.lws, &status_input.revision_key);
     let deadline = lws.spec.progress_deadline_seconds?;
-    // Do not start the deadline while the rollout waits for an eviction. Keep the record of a
-    // completed previous rollout, in case the user undoes the change.
+    // Do not start the progress deadline while the rollout waits for an eviction. If the previous
+    // rollout completed, keep its `status.rolloutProgress`, in case the user undoes the template
+    // change.
     if status_input.awaits_surge_eviction() {
         let previous = lws.status.rollout_progress.clone();
         return previous.filter(|it| it.last_progress_time.is_none());

@@ -15,7 +15,8 @@ use crate::plan::{
 };
 use crate::status::conditions::{ConditionDetail, announce};
 
-/// Requeue delay while an object with a needed name is terminating or awaits garbage collection.
+/// Requeue delay while a leftover object, which is terminating or awaits garbage collection, blocks
+/// the name of a new object.
 pub(super) const LEFTOVER_REQUEUE_DELAY: Duration = Duration::from_secs(5);
 /// Retry delay for problems that a user has to resolve, such as a name conflict.
 const BLOCKED_RETRY_DELAY: Duration = Duration::from_secs(30);
@@ -55,7 +56,8 @@ pub(super) fn report_problem(
     Some(Event::warning(lws, kind, action, detail.message))
 }
 
-/// Patches the restart counts conditionally, because the group controller updates them too.
+/// Patches the restart counts if the LWS's resource version is unchanged, so that an update by the
+/// group controller is not overwritten.
 pub(super) fn write_restart_counts(lws: &Meta, counts: &RestartCounts, reason: Reason) -> Step {
     let intent = Intent::patch_unchanged(Kind::LeaderWorkerSet, lws, counts.patch());
     Step::new(reason, intent)

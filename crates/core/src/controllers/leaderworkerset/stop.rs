@@ -13,7 +13,7 @@ use super::context::LwsContext;
 use crate::model::{Lws, state};
 use crate::status::progress::exceeded;
 
-/// The numbers of groups of the revision that is rolled out.
+/// Counts of the groups of the new revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct NewGroups {
     /// The groups that exist, or that the leader workload is trying to create.
@@ -45,9 +45,9 @@ impl StopCause {
         if !is_past_deadline {
             return None;
         }
-        // Stop the rollout only if a new group is unavailable, because the deadline can also pass
-        // during a controller outage. If a scale-down then removes all new groups, the rollout
-        // stays stopped.
+        // The deadline can also pass during a controller outage, so stop the rollout only if a new
+        // group is unavailable. If there are no new groups, as after a scale-down, keep the
+        // previous decision.
         // Test: `stop_needs_an_unavailable_group_to_begin_and_outlasts_it`.
         let is_at_fault = match new.requested {
             0 => was_stalled,
@@ -77,8 +77,9 @@ pub(super) fn progress_target(lws: &Lws, revision_key: &str) -> String {
     format!("{revision_key}/{}/{unavailable}/{surge}", spec.partition())
 }
 
-/// Returns `status.rolloutProgress`. If the rollout of `revision_key` is complete, updates its
-/// [target](progress_target), so that editing the rollout limits does not start a new deadline.
+/// Returns `status.rolloutProgress`. If the rollout of `revision_key` is complete, refreshes the
+/// [`target`](progress_target) field, so that an edit such as a new `maxSurge` does not look like a
+/// new rollout with its own deadline.
 pub(super) fn stored_progress(lws: &Lws, revision_key: &str) -> Option<RolloutProgress> {
     let mut progress = lws.status.rollout_progress.clone()?;
     let has_revision = progress.target.split('/').next() == Some(revision_key);

@@ -24,13 +24,14 @@ pub(super) struct LwsVerdict<'a> {
     pub starts: Starts<'a>,
     /// The change to the restart counts.
     pub counts: CountsVerdict,
-    /// The writes that adopt, repair or delete children.
+    /// The writes that adopt, repair or delete the objects that belong to the LWS.
     pub corrections: Corrections,
     /// Whether the template must pass a server-side dry run before it is rolled out.
     pub needs_dry_run: bool,
     /// The plan of the gang scheduling provider, if `spec.scheduling` is set.
     pub gangs: Option<LwsGangPlan>,
-    /// The change to the leader workload, or `None` if it waits for the gang scheduling objects.
+    /// The change to the leader StatefulSet or Deployment, or `None` while the gang scheduling
+    /// objects are not ready.
     pub workload: Option<WorkloadVerdict<'a>>,
     /// The changes to the PodDisruptionBudget.
     pub pdbs: Vec<PdbWrite<'a>>,
@@ -38,7 +39,7 @@ pub(super) struct LwsVerdict<'a> {
     pub retry: Option<CreateRetry<'a>>,
 }
 
-/// The decision on how far the leaders may be scaled and updated, by `groupIdentity`.
+/// The next scaling and rollout step of the leader StatefulSet (Ordinal) or Deployment (Hash).
 pub(super) enum LeaderRollout<'a> {
     Ordinal(OrdinalRollout<'a>),
     Hash(HashRollout<'a>),
@@ -102,8 +103,9 @@ impl<'a> LwsVerdict<'a> {
     /// Returns whether a decision would do harm if the cached LWS were stale. For example, a new
     /// manager could undo an edit that the previous manager has applied.
     pub fn needs_current_spec(&self, context: &LwsContext<'_>) -> bool {
-        // A revision that seems to be missing may just be uncached, along with the edit that
-        // created it. Recreating it would then store the outdated template under the new key.
+        // A ControllerRevision may only seem to be missing, because the cache lacks both it and the
+        // LWS edit that created it. Recreating it would store the outdated template under the new
+        // revision's key.
         let restores_revision = matches!(
             &context.revision.object,
             RevisionObject::New(new) if new.reason == RevisionReason::Missing

@@ -42,8 +42,8 @@ pub(crate) fn lws_pod_group<'a>(
     })
 }
 
-/// Returns the Workload and template names of a parent's PodGroup template, and its unchanged
-/// settings.
+/// Returns the `workloadRef` (Workload name and template name) and the settings for a PodGroup that
+/// is created from a template in an owner's Workload.
 fn from_parent_template(
     workload: &Workload,
     template: &StoredTemplate,
@@ -82,8 +82,9 @@ pub(crate) fn group_pod_groups<'a>(
     }
 }
 
-/// Builds a group's PodGroups from the spec. Fails if the stored Workload differs from the spec,
-/// because the API server would drop the same fields from the PodGroups.
+/// Builds a group's PodGroups from the spec. Fails if the templates of the stored Workload differ
+/// from the spec. For example, if the API server dropped a field from the Workload, it would drop
+/// that field from the PodGroups too.
 fn from_own_workload<'a>(
     lws: &'a Lws,
     scheduling: &Scheduling,

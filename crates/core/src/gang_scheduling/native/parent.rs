@@ -59,8 +59,8 @@ impl<'a> WorkloadSource<'a> {
         }
     }
 
-    /// Returns the prefix of PodGroup names. A parent's name is not used, because all
-    /// LeaderWorkerSets that share the parent would get the same names.
+    /// Returns the prefix of PodGroup names. The name of an owner's Workload is not used, because
+    /// all LeaderWorkerSets that share that Workload would get the same PodGroup names.
     pub fn name(self, lws: &Lws) -> String {
         match self {
             Self::Own(workload) => workload.key().name.to_string(),
@@ -77,8 +77,8 @@ impl<'a> WorkloadSource<'a> {
     }
 }
 
-/// Finds the Workload of the nearest ancestor that has one. Returns `None` if `lws` selects no
-/// parent template.
+/// Follows the owner references of `lws` to the nearest owner that has a Workload. Returns `None`
+/// if `lws` has no annotation that selects a template of an owner's Workload.
 pub(crate) fn find(lws: &Lws, cache: &Cache) -> Option<Parent> {
     if lws
         .meta

@@ -152,8 +152,8 @@ fn reserved_names(input: &LwsInput<'_>, reference: &PodGroupRef) -> BTreeSet<Str
         Level::Set if input.lws.spec.replicas() > 0 => {
             BTreeSet::from([pod_group_name(workload, PodGroupScope::Lws, "", "")])
         }
-        // Reserve no name for a group's PodGroup, because its leader references it before it is
-        // created.
+        // The PodGroup of a whole group needs no protection from cleanup, because the leader
+        // references it even before it exists.
         Level::Set | Level::Replica => BTreeSet::new(),
         Level::Role => input
             .leaders
@@ -165,11 +165,12 @@ fn reserved_names(input: &LwsInput<'_>, reference: &PodGroupRef) -> BTreeSet<Str
     }
 }
 
-/// Returns a predicate for whether an unused PodGroup still holds ResourceClaims for a leader that
-/// was replaced.
+/// Returns a predicate for whether an unused PodGroup can be deleted at once. That is the case if
+/// it holds ResourceClaims and its leader has been replaced. Without claims, an empty PodGroup
+/// reserves nothing.
 ///
-/// An empty PodGroup reserves nothing but its ResourceClaims. A PodGroup is created after its
-/// leader, so a leader at the same index that is newer than the PodGroup is a replacement.
+/// A PodGroup is created after its leader, so a newer leader at the same index must be a
+/// replacement.
 fn superseded_check(input: &LwsInput<'_>) -> impl Fn(&Meta) -> bool {
     let leaders_created: BTreeMap<u32, _> = input
         .leaders
@@ -236,8 +237,8 @@ pub(crate) fn plan_group(
         ));
         return Ok(());
     };
-    // Collect errors instead of returning at the first. Existing pods may be waiting for the
-    // group's second PodGroup.
+    // Continue after an error, because the leader and the workers can have separate PodGroups, and
+    // pods may be waiting for the other one.
     let mut errors = Vec::new();
     for desired in group_pod_groups(lws, scheduling, source, leader, size(leader, input.spec))? {
         let note = format!("Failed to write PodGroup {}", desired.name);
@@ -279,9 +280,9 @@ pub(crate) fn worker_pod_group(input: &GroupInput<'_>) -> Option<PodGroupRef> {
     Some(PodGroupRef { level, workload })
 }
 
-/// Returns whether the `workers` reference another PodGroup than their leader. Older upstream
-/// releases created workers without the random suffix of the leader's PodGroup name. Leaders with
-/// `groupIdentity: Hash` have no suffix.
+/// Returns whether the `workers` reference a different PodGroup than their leader. This happens if
+/// an older upstream release created them without the random suffix of the leader's PodGroup name.
+/// Always false with `groupIdentity: Hash`, which uses no suffix.
 pub(crate) fn is_split(input: &GroupInput<'_>, workers: &StatefulSet) -> bool {
     let current = state::workload_name(&workers.template_annotations).unwrap_or_default();
     is_annotated(input.leader)

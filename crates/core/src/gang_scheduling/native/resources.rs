@@ -20,7 +20,8 @@ pub(crate) struct DesiredPodGroup<'a> {
     pub lws: &'a Lws,
     pub name: String,
     pub labels: Vec<(&'static str, String)>,
-    /// The Workload as an additional owner. `None` if the LeaderWorkerSet does not own it.
+    /// The Workload that becomes a second owner of the PodGroup. `None` if the Workload belongs to
+    /// an owner of the LeaderWorkerSet.
     pub workload: Option<&'a Meta>,
     /// The Workload name and template name in `spec.workloadRef`.
     pub workload_ref: (String, String),

@@ -151,8 +151,8 @@ fn set_or_group_policy(
     gang(is_gang, count)
 }
 
-/// Returns the policy of a role, which is the leader or the workers. An explicit `minCount` is
-/// ignored, because validation requires it to equal the role's pod count.
+/// Returns the policy of the PodGroup for only the leader or only the workers. Ignores an explicit
+/// `minCount`, because validation requires it to equal their pod `count`.
 fn role_policy(policy: Option<&LeafPolicy>, count: u32) -> PodGroupPolicy {
     gang(policy.is_some_and(|config| config.gang.is_some()), count)
 }

@@ -43,7 +43,8 @@ pub(crate) struct NetworkTopology<'a> {
 pub(crate) enum TopologyError<'a> {
     UnknownMode(AnnotationSource, &'a str),
     InvalidTier(AnnotationSource, &'a str),
-    /// The topology mode is set at this source, but no source sets the tier.
+    /// The topology mode is set at the given source, but the required highest tier is not set
+    /// anywhere.
     MissingTier(AnnotationSource),
 }
 

@@ -19,10 +19,10 @@ use crate::plan::batch::{CreateBatch, NEXT_BATCH_DELAY};
 use crate::plan::events::Reference;
 use crate::resources::group_size;
 
-/// The number of missing leaders whose PodGroups are created in advance.
+/// The number of leaders whose PodGroups are created before the leader exists.
 ///
-/// Further leaders get a PodGroup once they exist, and Volcano keeps them pending until then. A pod
-/// quota therefore also limits the number of PodGroups.
+/// Any further leader gets its PodGroup after it is created, and Volcano keeps it pending until
+/// then. If a quota blocks new pods, PodGroups therefore do not pile up.
 const LOOKAHEAD: usize = 16;
 
 /// A group index that needs a PodGroup.
@@ -189,8 +189,9 @@ pub(crate) fn plan_group(
 ) -> Result<(), SchedulingError> {
     let (lws, leader, spec) = (input.lws, input.leader, input.spec);
     let is_served = input.gangs.capabilities.served.pod_group;
-    // A group that was created before Volcano was enabled must keep running. Skip it if it has no
-    // workers, because only new workers need its PodGroup, or if Volcano's API is missing.
+    // A group that was created before Volcano was enabled must keep running. Plan no PodGroup for
+    // it if Volcano's API is missing. Also plan none if the group has no workers, because only new
+    // workers would join the PodGroup.
     let predates_provider = lws.spec.scheduling.is_none() && !is_member(leader);
     if predates_provider && (group_size(spec) < 2 || !is_served) {
         return Ok(());

@@ -26,8 +26,9 @@ pub(super) fn priority_class<'a>(
     }
 }
 
-/// Returns the leader's priority class, or else the workers'. A group uses this class while the two
-/// cannot be compared, because a PriorityClass does not exist yet or the manager may not list them.
+/// Returns the leader's priority class, or else the workers'. This is the fallback if lws cannot
+/// tell which class is higher, because a PriorityClass does not exist yet or lws may not list
+/// PriorityClasses.
 pub(super) fn provisional_class(spec: &LeaderWorkerSetSpec) -> Option<&str> {
     let group = &spec.leader_worker_template;
     let leader = group.leader_template().priority_class_name();

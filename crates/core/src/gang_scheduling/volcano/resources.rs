@@ -114,9 +114,10 @@ pub(super) fn volcano_group(input: &DesiredVolcanoGroup<'_>) -> Value {
     custom_resource(Kind::VolcanoPodGroup, metadata, spec)
 }
 
-/// Builds the merge patch that adds the priority class and `minResources` if `stored` lacks them,
-/// as a PodGroup from upstream does. Returns `None` if nothing is missing. A [`provisional_class`]
-/// is replaced, but a class that another client chose is kept.
+/// Builds the merge patch that adds the priority class and `minResources` to a PodGroup that lacks
+/// them, such as one created by upstream. Returns `None` if nothing is missing. Also replaces a
+/// class that lws [chose provisionally](provisional_class), but never one that another client
+/// chose.
 ///
 /// The queue and the topology are never patched. Volcano could evict a running group to enforce the
 /// quota of another queue, or be unable to replace a pod within a new topology.

@@ -54,7 +54,7 @@ pub(super) fn shrink<'a>(
     Ok(serde_json::to_string(&shrunk)?.into())
 }
 
-/// A top-level field without the parts that were dropped.
+/// What remains of a top-level field, such as `spec`, after the oversized parts are dropped.
 #[derive(serde::Serialize)]
 #[serde(untagged)]
 enum Section<'a> {

@@ -11,12 +11,11 @@ use serde_json::Value;
 /// not new, that is `name` itself.
 ///
 /// `before` and `after` map each name to the content by which it is recognized: a [`RoleContent`],
-/// or `()` for sub-roles. `is_scaled` says whether a removed name had a scaler, or an added name
-/// has one.
+/// or `()` for sub-roles. `is_scaled` says whether a name has a DisaggregatedSetRoleScaler.
 ///
-/// A rename usually keeps the scaling mode, so names with scalers are first matched with each
-/// other. If more of those were added than removed, some had no scaler before, and their content
-/// shows which.
+/// A rename usually keeps the scaling mode, so an added name is first compared with the removed
+/// names that had a scaler. But if the update adds more names with scalers than it removes, some
+/// roles had no scaler before. Those are recognized by their content.
 pub(crate) fn previous_names<'a, T: PartialEq>(
     name: &str,
     before: &BTreeMap<&'a str, T>,
@@ -36,8 +35,8 @@ pub(crate) fn previous_names<'a, T: PartialEq>(
     let same = names_with(content, &removed);
     let had_no_scaler = scaled_added.len() > scaled_removed.len()
         && names_with(content, &scaled_removed).is_empty()
-        // Each added name with this content needs a removed name with the same content. Otherwise
-        // one of them may replace a role that had a scaler.
+        // If more roles with this content were added than removed, one of them may be a renamed and
+        // edited role that had a scaler.
         && same.len() >= names_with(content, &added).len();
     if had_no_scaler {
         return same;
@@ -49,8 +48,8 @@ pub(crate) fn previous_names<'a, T: PartialEq>(
     candidates(content, &removed, &added)
 }
 
-/// Returns the removed names that had `content`. If there are none, returns the removed names whose
-/// content no added name has taken over.
+/// Returns the possible previous names of a role with `content`: the `removed` names with the same
+/// content. If there are none, returns the `removed` names whose content matches no `added` name.
 fn candidates<'a, T: PartialEq>(
     content: &T,
     removed: &[(&'a str, &T)],
@@ -123,7 +122,8 @@ impl RoleContent {
         Self { size, values }
     }
 
-    /// Returns the content of each role by its name.
+    /// Maps each role's name to the group size and containers by which a renamed role is
+    /// recognized.
     pub(crate) fn of_roles(ds: &DisaggregatedSetSpec) -> BTreeMap<&str, Option<Self>> {
         ds.roles
             .iter()

@@ -60,7 +60,7 @@ impl Level {
 pub struct PodGroupRef {
     /// Which pods share the PodGroup.
     pub level: Level,
-    /// The Workload name, optionally with the random suffix that is unique to one leader pod.
+    /// The name of the Workload. It may end in a random suffix that is unique to one leader pod.
     pub workload: String,
 }
 

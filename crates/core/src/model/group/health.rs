@@ -11,14 +11,15 @@ use crate::model::{IgnoredContainers, Pod};
 pub enum Health {
     /// The group is being deleted. Its pods may still be ready.
     Leaving,
-    /// The group is ready, but [a failure is recorded](Pod::has_failed_group) on its leader. It
-    /// will be recreated or stopped.
+    /// The group is ready, but [a failure is recorded](Pod::has_failed_group) on its leader, so its
+    /// pods will be deleted.
     Failed,
-    /// The group is ready. Only a serving group allows lws to remove another group in its place.
+    /// The group is ready, and is neither failed nor being deleted. Only such a group counts as the
+    /// replacement of another group.
     Serving,
     /// The group is unready, but its leader is Ready, so Services still send it requests.
     LeaderOnlyReady,
-    /// The leader is not Ready.
+    /// The group is unready, and so is its leader.
     Down,
 }
 

@@ -10,7 +10,8 @@ const NAME_ALPHABET: [char; 27] = [
     'z', '2', '4', '5', '6', '7', '8', '9',
 ];
 
-/// The length of the random string from which a Hash group key is derived.
+/// The length of the random string that is hashed into the `group-key` label with
+/// `groupIdentity: Hash`.
 const KEY_SEED_LENGTH: usize = 16;
 
 /// Splits `<parent>-<ordinal>` at its last dash. Returns `None` unless the ordinal fits in `i32`.
@@ -68,14 +69,16 @@ pub fn subgroup_members(size: i64, subgroup_size: i64, subgroup: i64) -> Option<
     Some((first, end.checked_sub(1)?))
 }
 
-/// Returns 1 if the workers alone fill the subgroups and the leader is an extra pod, or else 0.
+/// Returns 1 if the workers alone fill the subgroups, so that the leader does not count toward
+/// `subgroup_size`. Returns 0 otherwise.
 fn extra_leaders(size: i64, subgroup_size: i64) -> Option<i64> {
     let workers_divide = size.checked_sub(1)?.checked_rem(subgroup_size)? == 0;
     let all_divide = size.checked_rem(subgroup_size)? == 0;
     Some(i64::from(workers_divide && !all_divide))
 }
 
-/// Returns the key of a subgroup. `group` is the leader's name, or the key of a Hash group.
+/// Returns the hash that identifies a subgroup. `group` is the leader's name, or the `group-key`
+/// label with `groupIdentity: Hash`.
 pub fn subgroup_key(group: &str, subgroup_index: &str) -> String {
     sha1_hex(&format!("{group}/{subgroup_index}"))
 }

@@ -12,7 +12,7 @@ use crate::model::Pod;
 /// A rule with `onExitCodes` does not count, because it says nothing about a container that hangs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct IgnoredContainers {
-    /// Whether the container is ignored, for each container that a rule names.
+    /// Maps each container name in a `failurePolicy` rule to whether that container is ignored.
     named: BTreeMap<String, bool>,
     includes_unnamed: bool,
 }
@@ -42,9 +42,9 @@ impl IgnoredContainers {
         !self.includes_unnamed && !self.named.values().any(|ignores| *ignores)
     }
 
-    /// Returns whether `pod` counts as ready for its group. A worker may have unready ignored
-    /// containers. A leader must be `Ready`, because Kubernetes otherwise removes it from its
-    /// Services.
+    /// Returns whether `pod` counts as ready for its group. In a worker, containers that
+    /// `failurePolicy` ignores may be unready. A leader must be `Ready`, because Services otherwise
+    /// send it no requests.
     pub fn is_ready(&self, pod: &Pod) -> bool {
         pod.is_running_and_ready() || (!pod.is_leader() && self.excuse(pod))
     }

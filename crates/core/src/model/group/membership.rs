@@ -38,8 +38,8 @@ pub fn retain_members<T>(lws: &Lws, pods: &mut Vec<T>, metadata: impl Fn(&T) -> 
         let Some(ordinal) = worker_ordinal(lws, &pod) else {
             return false;
         };
-        // Keep a terminating worker whatever its ordinal, because it may be left over from a larger
-        // group.
+        // Count a terminating worker as a member even if its ordinal exceeds the group size,
+        // because the group may have been larger before.
         if pod.is_terminating() {
             return true;
         }
@@ -86,7 +86,8 @@ pub(crate) fn is_worker(lws: &Lws, pod: &Meta) -> bool {
 
 fn worker_ordinal(lws: &Lws, pod: &Meta) -> Option<u32> {
     let (parent, _) = parse_ordinal(&pod.key.name)?;
-    // Earlier builds of kubernetes-sigs/lws named the workers of a Hash group after the leader pod.
+    // Also accept a worker that is named after its leader pod, as earlier builds of
+    // kubernetes-sigs/lws did with `groupIdentity: Hash`.
     let is_named_after_leader = lws.spec.group_identity() == GroupIdentity::Hash
         && state::leader_name(&pod.annotations) == Some(parent);
     let has_worker_metadata = pod.label(label::WORKER_INDEX) != "0"

@@ -27,18 +27,19 @@ pub enum Placement {
     /// The scheduler has preempted other pods for a pod of this group. They may take minutes to
     /// exit.
     Preempting,
-    /// A pod or its ResourceClaim is missing, and the set reports [an exceeded
-    /// quota](Lws::exceeds_quota).
+    /// The group waits for quota: a pod or its ResourceClaim is missing, and the set reports [an
+    /// exceeded quota](Lws::exceeds_quota).
     OverQuota,
     /// The scheduler has found no node for a pod.
     Unschedulable,
-    /// Some pods do not exist yet, or the scheduler has not tried them yet.
+    /// Scheduling is still in progress: some pods do not exist yet, or the scheduler has not tried
+    /// them yet.
     Scheduling,
 }
 
 impl Placement {
-    /// Returns whether the group has ended or the scheduler has yet to try its pods. In both cases,
-    /// the group does not show whether the cluster has capacity for it.
+    /// Returns whether the group's state says nothing about the cluster's free capacity. That is
+    /// the case if the group needs no nodes any more, or the scheduler has yet to try its pods.
     pub fn is_in_transit(self) -> bool {
         matches!(self, Self::Ended | Self::Gated | Self::Scheduling)
     }
@@ -112,16 +113,16 @@ impl Members {
         if !self.lacks_pods() {
             return true;
         }
-        // The missing workers may be created only after the leader is scheduled or ready. Volcano
-        // then admits the whole PodGroup, but schedules the leader alone. So the group waits for
-        // Volcano only until it is admitted.
+        // Some workers are missing. If they are created only after the leader is scheduled or
+        // ready, Volcano admits the whole PodGroup and then schedules the leader alone. So the
+        // group waits for Volcano only until the PodGroup is admitted.
         let is_leader_first = state::exclusive_topology(&self.leader.meta).is_some()
             || GroupView::of_leader(&self.leader).waits_for_leader(lws.spec.startup_policy());
         is_leader_first && self.leader.is_held_by_volcano()
     }
 
-    /// Returns when the last pod of the group was bound to a node, or `None` if a pod is missing or
-    /// unscheduled.
+    /// Returns the time at which the last pod of the group was bound to a node, or `None` if a pod
+    /// is missing or unscheduled.
     pub fn placed_at(&self) -> Option<Timestamp> {
         if count(self.pods().filter(|pod| pod.is_bound())) < self.leader.group_size()? {
             return None;
@@ -147,8 +148,9 @@ impl Members {
     pub fn is_reclaimable(&self, lws: &Lws) -> bool {
         let can_help = match self.placement(lws) {
             Placement::OverQuota => true,
-            // A gang scheduler decides which nodes a gang gets, so leave that to it. It does not
-            // manage ResourceQuotas, so a gang can still be deleted to free quota.
+            // Do not delete a gang to free its nodes, because the gang scheduler assigns those.
+            // That scheduler does not manage ResourceQuotas, so lws may still delete a gang to free
+            // quota.
             // Test: `gang_is_reclaimed_only_for_quota`.
             Placement::Unschedulable => !self.is_gang(lws),
             _ => false,

@@ -11,12 +11,13 @@ use lws_api::failure::FailurePolicy;
 
 use crate::model::{Lws, Members, Pod, state};
 
-/// How long a pod must be unready or unschedulable before a rollout reacts by deleting old groups.
+/// How long a rollout waits for an unready or unschedulable pod before it deletes old groups
+/// because of that pod.
 // Test: `retirement_exceeds_max_unavailable_once_pods_are_unschedulable_for_a_minute`.
 pub const ROLLOUT_TOLERANCE: SignedDuration = SignedDuration::from_secs(60);
 
-/// Returns the time until which evictions treat an unready group as likely to recover. Returns
-/// `None` if the group has never been ready.
+/// Returns the time until which an unready group is expected to recover, so that its unreadiness is
+/// no reason to allow an eviction. Returns `None` if the group has never been ready.
 ///
 /// The period is `unreadyDeadlineSeconds`, capped at that field's default because node drains have
 /// time limits.
@@ -33,11 +34,12 @@ pub fn eviction_deadline(lws: &Lws, group: &Members) -> Option<Timestamp> {
     since.checked_add(period).ok()
 }
 
-/// Returns the time until which a rollout treats an unready group as likely to recover.
+/// Returns the time until which a rollout expects an unready group to recover, and so does not
+/// delete it for being unready.
 ///
 /// Returns `None` if the group has been unready since its first minute, because it is probably
-/// still loading. This is a guess, since only sets with certain policies record whether a group was
-/// ever ready.
+/// still loading its model. This is a guess, since not every set records whether a group was ever
+/// ready.
 // Test: `old_group_keeps_its_nodes_during_its_first_unready_minute`.
 pub fn rollout_deadline(leader: &Pod, workers: &[Arc<Pod>]) -> Option<Timestamp> {
     let since = last_ready(leader, workers)?;
@@ -47,8 +49,9 @@ pub fn rollout_deadline(leader: &Pod, workers: &[Arc<Pod>]) -> Option<Timestamp>
     since.checked_add(ROLLOUT_TOLERANCE).ok()
 }
 
-/// Returns when the leader became unready or, if it is Ready, when the first worker did. The leader
-/// is checked first, because an ignored container can keep a worker unready for hours.
+/// Returns the time at which the leader became unready. If the leader is Ready, returns the
+/// earliest such time of a worker. The leader takes precedence, because a container that
+/// `failurePolicy` ignores can keep a worker unready for hours.
 fn last_ready(leader: &Pod, workers: &[Arc<Pod>]) -> Option<Timestamp> {
     if !leader.ready {
         return leader.ready_transition;

@@ -11,9 +11,10 @@ const RESTORE_PREFIX: &str = "velero.io/";
 
 /// The program that created an object, as far as its metadata shows.
 ///
-/// A Helm chart can create a Service, PodDisruptionBudget or scaler with the name and labels that
-/// lws would use. lws must not adopt that object, or it would be deleted with the set. Other kinds
-/// need no such check, because their names contain a hash or they inherit the set's labels.
+/// A Helm chart can create a Service, PodDisruptionBudget or DisaggregatedSetRoleScaler with the
+/// name and labels that lws would use. lws must not adopt that object, or it would be deleted with
+/// the set. The result is unreliable for workloads, because the labels that they inherit from the
+/// set can look like another tool's.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Creator {
     /// lws or the upstream controller created the object: `managedFields` has the field manager

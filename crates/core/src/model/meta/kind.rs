@@ -19,7 +19,7 @@ pub enum Kind {
     Pod,
     /// A volume claim that a StatefulSet created from `volumeClaimTemplates`.
     PersistentVolumeClaim,
-    /// The only cluster-scoped kind. It is read, but never written.
+    /// A node, which lws reads but never writes. It is the only cluster-scoped kind here.
     Node,
     /// A set of roles that are rolled out together.
     DisaggregatedSet,
@@ -28,7 +28,7 @@ pub enum Kind {
     RoleScaler,
     /// The PodGroup templates of native gang scheduling (`scheduling.k8s.io`).
     Workload,
-    /// A gang of native gang scheduling (`scheduling.k8s.io`).
+    /// Pods that kube-scheduler schedules together (`scheduling.k8s.io`).
     PodGroup,
     /// PodGroup of `scheduling.volcano.sh/v1beta1`.
     #[strum(serialize = "PodGroup")]

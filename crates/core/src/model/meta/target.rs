@@ -7,8 +7,8 @@ use crate::model::{Kind, Meta, ObjectKey};
 pub struct Target {
     /// The kind, which selects the API path.
     pub kind: Kind,
-    /// The namespace and name. There is no UID, so the target can also be a later object of that
-    /// name.
+    /// The namespace and name. Without a UID, they also match an object that is recreated under
+    /// that name.
     pub key: ObjectKey,
 }
 
@@ -18,7 +18,7 @@ impl Target {
         Self { kind, key }
     }
 
-    /// Returns the target of the object of `kind` that has the metadata `meta`.
+    /// Creates a reference to the object with this kind and metadata.
     pub fn of(kind: Kind, meta: &Meta) -> Self {
         Self::new(kind, meta.key.clone())
     }

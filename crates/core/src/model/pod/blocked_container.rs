@@ -28,7 +28,7 @@ pub struct BlockedContainer {
     pub fault: ContainerFault,
     /// The kubelet's reason, such as `ImagePullBackOff` or `OOMKilled`.
     pub reason: Box<str>,
-    /// The start of the kubelet's message.
+    /// The first characters of the kubelet's message.
     pub message: Box<str>,
 }
 

@@ -122,18 +122,20 @@ impl Cause {
 /// infers this from the pod.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum AwaitedClaim {
-    /// Kubernetes has not created the claim from the template of this ComputeDomain.
+    /// Kubernetes has not yet created the ResourceClaim through which the pod joins the
+    /// ComputeDomain with this name.
     Domain(Box<str>),
     /// Kubernetes has not created the claim from this ResourceClaimTemplate.
     Template(Box<str>),
-    /// The pod refers to the claims with these names. No scheduler has reported on the pod, so they
-    /// may not exist.
+    /// The pod refers to ResourceClaims with these names. They may be missing, because no scheduler
+    /// has reported trying to place the pod.
     Named(Box<str>),
 }
 
 impl AwaitedClaim {
-    /// Returns the claim that the pod may be waiting for, or `None` if the pod has a node or a
-    /// scheduling gate. `was_tried` says whether a scheduler has reported on the pod.
+    /// Returns the ResourceClaim that the pod may be waiting for, or `None` if the pod has a node
+    /// or a scheduling gate. `was_tried` says whether a scheduler has reported trying to place the
+    /// pod.
     pub(crate) fn of(
         spec: &wire::PodSpec,
         status: &wire::PodStatus,

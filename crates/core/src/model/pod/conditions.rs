@@ -108,12 +108,13 @@ impl PodConditions {
         self.is_disrupted
     }
 
-    /// Returns when the pod became the target of an eviction, a preemption or a node shutdown.
+    /// Returns the time at which the pod became the target of an eviction, a preemption or a node
+    /// shutdown.
     pub fn disrupted_at(&self) -> Option<Timestamp> {
         timestamp(self.disrupted)
     }
 
-    /// Returns when the pod was bound to its node.
+    /// Returns the time at which the pod was bound to its node.
     pub fn scheduled_at(&self) -> Option<Timestamp> {
         timestamp(self.scheduled)
     }

@@ -14,8 +14,8 @@ pub struct PartialReadiness {
 }
 
 impl PartialReadiness {
-    /// Sorts the containers by readiness. Returns `None` if all are ready, or if no regular
-    /// container is.
+    /// Splits the containers into ready and unready ones. Returns `None` if all are ready, or if no
+    /// regular container is ready.
     pub(crate) fn new(spec: &wire::PodSpec, status: &wire::PodStatus) -> Option<Box<Self>> {
         let sidecars: BTreeSet<&str> = spec
             .init_containers

@@ -15,8 +15,8 @@ pub struct SchedulerReport {
     /// Why the most suitable nodes cannot run the pod, as in
     /// `Insufficient cpu, Insufficient memory`.
     pub reasons: Box<str>,
-    /// Whether the scheduler tried the nodes for this pod. If a gang does not fit, its other pods
-    /// get only a message such as `parent pod group is unschedulable`.
+    /// Whether the message says why nodes cannot run this pod. If a gang does not fit, some of its
+    /// pods get only a message such as `parent pod group is unschedulable`.
     pub is_about_nodes: bool,
     pub(crate) mentions_volume: bool,
     pub(crate) mentions_other_pods: bool,
@@ -24,8 +24,9 @@ pub struct SchedulerReport {
 }
 
 impl SchedulerReport {
-    /// Reads a message such as `0/9 nodes are available: 4 Insufficient cpu, 5 node(s) were
-    /// unschedulable. preemption: …`, or Volcano's, in which `nodes are unavailable`.
+    /// Parses a message such as
+    /// `0/9 nodes are available: 4 Insufficient cpu, 5 node(s) were unschedulable. preemption: …`.
+    /// Volcano's variant, `nodes are unavailable`, is accepted too.
     pub(crate) fn parse(message: &str) -> Self {
         let counted = message.split_once(" nodes are ");
         let list = counted.and_then(|(_, rest)| rest.split_once("available: "));

@@ -9,8 +9,9 @@ use super::{Annotated, Annotation};
 pub(crate) const MAX_NAME_LENGTH: usize = 63;
 /// The value of an `auto-compute-domain` annotation that requests ComputeDomains.
 pub const ENABLED: &str = "enabled";
-/// The value of an `auto-compute-domain` annotation that requests none. It equals a missing
-/// annotation, except that a role uses it to [stay out of its slice's domain](opts_out).
+/// The value of an `auto-compute-domain` annotation that requests no ComputeDomain. On a role, it
+/// [overrides the DisaggregatedSet's annotation](opts_out). Elsewhere it is the same as no
+/// annotation.
 pub const DISABLED: &str = "disabled";
 
 /// Returns whether a LeaderWorkerSet or role requests a ComputeDomain for each group. The
@@ -30,8 +31,8 @@ pub fn opts_out(role: &impl Annotated) -> bool {
     role.get_annotation(ds_annotation::AUTO_COMPUTE_DOMAIN) == Some(DISABLED)
 }
 
-/// Returns whether a role's annotation is `auto-compute-domain: disabled`. Revisions treat that
-/// value as missing, because each role that joins a ComputeDomain has `enabled`.
+/// Returns whether an annotation is `auto-compute-domain: disabled`. Revisions ignore this
+/// annotation, because a role without it joins no ComputeDomain either.
 pub fn is_disabled(key: &str, value: &str) -> bool {
     let keys = [
         annotation::AUTO_COMPUTE_DOMAIN,
@@ -40,8 +41,9 @@ pub fn is_disabled(key: &str, value: &str) -> bool {
     value == DISABLED && keys.contains(&key)
 }
 
-/// Returns whether `auto-compute-domain` was enabled by an update of the DisaggregatedSet while lws
-/// supported it. An annotation from before that time must not start a rollout by itself.
+/// Returns whether the user enabled `auto-compute-domain` on the DisaggregatedSet while lws
+/// supported ComputeDomains. An annotation that was set before then had no effect, so enabling the
+/// feature in lws must not restart the set's pods for it.
 pub fn is_requested(ds: &impl Annotated) -> bool {
     ds.get_annotation(ds_annotation::COMPUTE_DOMAIN_REQUESTED) == Some("true")
 }
@@ -70,8 +72,9 @@ pub fn name(pod: &impl Annotated) -> Option<&str> {
         .filter(|name| is_valid_name(name))
 }
 
-/// Returns whether `name` is a valid label value in lower case. Users can edit the stored names,
-/// and lws puts them into labels and selectors.
+/// Returns whether `name` is a valid label value in lower case. ComputeDomain names need this check
+/// because lws reads them from annotations that users can edit, and puts them into labels and
+/// selectors.
 pub fn is_valid_name(name: &str) -> bool {
     let is_alphanumeric = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
     name.len() <= MAX_NAME_LENGTH

@@ -19,13 +19,14 @@ pub fn initial_replicas(child: &Meta) -> Option<u32> {
     u32::try_from(replicas).ok()
 }
 
-/// Encodes the `initial-replicas` annotation: a child's number of groups outside a rollout.
+/// Encodes the `initial-replicas` annotation: the number of groups that a DisaggregatedSet's
+/// LeaderWorkerSet has when no rollout is scaling it.
 pub fn encode_initial_replicas(replicas: u64) -> Annotation {
     (ds_annotation::INITIAL_REPLICAS, replicas.to_string())
 }
 
-/// Returns the hash of the DisaggregatedSet's roles that a child LeaderWorkerSet or
-/// ControllerRevision represents.
+/// Returns the `content-hash` annotation of a DisaggregatedSet's LeaderWorkerSet or
+/// ControllerRevision: the hash of the roles from which the object was created.
 pub fn content_hash(object: &Meta) -> Option<&str> {
     object.annotations.get(ds_annotation::CONTENT_HASH)
 }
@@ -45,7 +46,8 @@ pub fn original_created(child: &Meta) -> Option<Timestamp> {
     value.parse().ok().or(child.creation_timestamp)
 }
 
-/// Encodes the creation time of the original as an annotation for a copied LeaderWorkerSet.
+/// Encodes the annotation that gives a LeaderWorkerSet, copied from another slice, the creation
+/// time of its original.
 pub fn encode_original_created(time: Timestamp) -> Annotation {
     (ds_annotation::ORIGINAL_CREATED, time.to_string())
 }

@@ -22,7 +22,8 @@ pub struct FailureLog {
     /// The `avoidNodes` settings of the LeaderWorkerSet, or of each role of the DisaggregatedSet
     /// that has them.
     pub policies: Vec<AvoidNodes>,
-    /// The failures by pod UID. A failure without a time has just happened, and is not stored yet.
+    /// The pod failures, by pod UID. An entry without a time is new, and has not been written to
+    /// the status yet.
     pub failures: BTreeMap<String, NodeFailure>,
     /// `status.avoidedNodes`, which is derived from the failures and only informs users.
     pub reported: Vec<String>,
@@ -74,8 +75,8 @@ pub(crate) fn failed_start_of(pod: &Pod, lws: &Lws, reason: &str) -> NodeFailure
     }
 }
 
-/// Builds an entry of `status.nodeFailures` for the failed start of `failed`, which the node of any
-/// of the `pods` may have caused. The entry lists the node of `failed`, and other nodes up to a
+/// Builds an entry of `status.nodeFailures` for a pod, `failed`, that failed to start when it is
+/// unclear which node is at fault. The entry lists the nodes of `failed` and of `pods`, up to a
 /// limit.
 pub(crate) fn failed_start_among(
     pods: &[&Pod],
@@ -96,14 +97,11 @@ pub(crate) fn failed_start_among(
     }
 }
 
-/// Builds an entry of `status.nodeFailures` for a group that has missed a deadline. The blamed
-/// nodes depend on which `pods` are Pending:
-/// - If some are, blames their nodes.
-/// - If none is, blames all nodes of the group.
-/// - If all of several pods are, returns `None`, because an image or a volume is the likelier
-///   cause.
+/// Builds an entry of `status.nodeFailures` for a group that has missed a deadline. The entry
+/// blames the nodes of the Pending `pods`, or all nodes of the group if no pod is Pending.
 ///
-/// Also returns `None` if a pod is unscheduled.
+/// Returns `None` if a pod is unscheduled. Also returns `None` if the group has several pods and
+/// all are Pending, because an image or a volume is then the likelier cause.
 // Test: `missed_deadline_counts_against_the_nodes_that_can_have_caused_it`.
 pub(crate) fn missed_deadline(
     pods: &[&Pod],
@@ -116,8 +114,9 @@ pub(crate) fn missed_deadline(
         _ if !pods.iter().all(|pod| pod.is_bound()) => None,
         [] => Some(failed_start_among(pods, unready, lws, reason)),
         [_, _, ..] if pending.len() == pods.len() => None,
-        // Blame this node for certain only if the other pods have started and this pod reports no
-        // container error. Otherwise the template may be at fault.
+        // Name this node as the certain cause only if it has the group's only Pending pod, and that
+        // pod reports no container error. An error such as a failed image pull may be the
+        // template's fault.
         // Test: `image_pull_failure_counts_against_its_node_without_singling_it_out`.
         [only] if pods.len() > 1 && only.blocked_container.is_none() => {
             Some(failed_start_of(only, lws, reason))

@@ -18,16 +18,17 @@ pub fn encode_was_ready(leader: &Meta) -> Annotation {
     (annotation::GROUP_WAS_READY, binding.encode())
 }
 
-/// Returns whether the leader's group will be recreated when its restart backoff ends. The
-/// annotation's value is not checked, because the backoff counts from the leader's creation.
+/// Returns whether the leader's group will be recreated when its restart backoff ends. Any
+/// non-empty annotation counts: its time is not needed, because the backoff is measured from the
+/// leader's creation.
 pub fn is_recreate_pending(leader: &Meta) -> bool {
     !leader
         .annotation(annotation::GROUP_RECREATE_PENDING)
         .is_empty()
 }
 
-/// Returns when the controller decided to recreate the group after a backoff, or `None` if the
-/// annotation has no valid time.
+/// Returns the time at which the controller decided to recreate the group after a backoff, or
+/// `None` if the annotation has no valid time.
 pub fn recreate_pending_since(leader: &Meta) -> Option<Timestamp> {
     let text = leader.annotation(annotation::GROUP_RECREATE_PENDING);
     text.parse().ok()
@@ -76,8 +77,8 @@ pub fn encode_recovery_request() -> Annotation {
     (annotation::RECOVER, "true".to_owned())
 }
 
-/// Returns the time in the leader's `eviction-requested` annotation. Since then, an eviction has
-/// been waiting for a replacement of the group.
+/// Returns the time since which an eviction has been waiting for a replacement of the leader's
+/// group, from the `eviction-requested` annotation.
 pub fn eviction_requested_at(leader: &Meta) -> Option<Timestamp> {
     let text = leader.annotations.get(annotation::EVICTION_REQUESTED)?;
     text.trim_end_matches(BY_DRAIN).parse().ok()

@@ -5,15 +5,15 @@ use lws_api::names::annotation;
 use super::{Annotation, UidBinding};
 use crate::model::{Meta, Pod, Restart};
 
-/// The container restarts of a pod that do not make its group fail. They either matched an `Ignore`
-/// rule of `failurePolicy`, or are retries of init containers before the group started under
-/// `RecreateGroupAfterStart`.
+/// The container restarts of a pod that do not make its group fail. These are:
+/// - Restarts that matched an `Ignore` rule of `failurePolicy`.
+/// - With `RecreateGroupAfterStart`, retries of init containers before the group started.
 ///
 /// The format is `<pod UID>,<container>=<restart count>,...`. The [UID](UidBinding) is included
 /// because a pod that is restored from a backup counts its restarts from 0 again.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct IgnoredRestarts<'a> {
-    /// The list after the UID.
+    /// The comma-separated `<container>=<restart count>` entries.
     items: &'a str,
 }
 
@@ -27,7 +27,8 @@ impl<'a> IgnoredRestarts<'a> {
         }
     }
 
-    /// Encodes the annotation that ignores the latest restart of each container of `pod`.
+    /// Encodes the annotation which records that the latest restart of each container of `pod` does
+    /// not make the group fail.
     pub fn encode(pod: &Pod) -> Annotation {
         let mut items = vec![UidBinding::new(&pod.meta.uid).encode()];
         items.extend(pod.restarts.iter().map(item));

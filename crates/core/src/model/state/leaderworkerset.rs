@@ -38,7 +38,8 @@ pub fn surge_eviction_replicas(workload: &Meta) -> u32 {
     value.parse().unwrap_or(0)
 }
 
-/// Encodes the number of surge groups for evictions as an annotation.
+/// Encodes the annotation that says how many groups run beyond `spec.replicas` to replace groups
+/// that are being evicted.
 pub fn encode_surge_eviction_replicas(groups: u32) -> Annotation {
     (annotation::SURGE_EVICTION_REPLICAS, groups.to_string())
 }
@@ -64,30 +65,33 @@ pub fn encode_rollout_stalled() -> Annotation {
     (annotation::ROLLOUT_STALLED, "true".to_owned())
 }
 
-/// Returns how many replicas the ReplicaSets without a ready group may keep while a stopped rollout
-/// is scaled up. It is the number that they had before the scale-up. If every ReplicaSet has a
-/// ready group, the limit is for the new ReplicaSet instead.
+/// Returns the total size to which lws shrinks the ReplicaSets without a ready group, after a
+/// scale-up during a paused or stalled rollout.
 ///
-/// The annotation is removed once the Deployment has completed the scale-up.
+/// Kubernetes spreads a scale-up over all ReplicaSets, but the added groups should go to one that
+/// works. So the limit is the size before the scale-up. If every ReplicaSet has a ready group, the
+/// limit applies to the new ReplicaSet instead. The annotation is removed once the scale-up is
+/// complete.
 pub fn unready_limit(deployment: &Meta) -> Option<u32> {
     let value = deployment.annotation(annotation::ROLLOUT_UNREADY_LIMIT);
     value.parse().ok()
 }
 
-/// Encodes the replica limit for ReplicaSets without a ready group as an annotation.
+/// Encodes the annotation that limits the total size of the ReplicaSets without a ready group. See
+/// [`unready_limit`].
 pub fn encode_unready_limit(groups: u32) -> Annotation {
     (annotation::ROLLOUT_UNREADY_LIMIT, groups.to_string())
 }
 
-/// Returns the generation that the LeaderWorkerSet had when lws last restored the pod template of
-/// the leaders' StatefulSet or Deployment.
+/// Returns the generation that the LeaderWorkerSet had when lws last overwrote the pod template of
+/// the leaders' StatefulSet or Deployment to restore it.
 pub fn restored_generation(workload: &Meta) -> Option<i64> {
     let value = workload.annotation(annotation::TEMPLATE_RESTORED);
     value.split_once('/')?.0.parse().ok()
 }
 
-/// Encodes the `template-restored` annotation as `<set generation>/<workload generation>`. The
-/// second number makes the value change with each restoration.
+/// Encodes the annotation which records that lws has restored the pod template of `workload`. The
+/// value is `<set generation>/<workload generation>`, so it changes with each restoration.
 pub fn encode_restoration(lws: &Meta, workload: &Meta) -> Annotation {
     let value = format!("{}/{}", lws.generation, workload.generation);
     (annotation::TEMPLATE_RESTORED, value)
@@ -122,8 +126,8 @@ pub fn encode_deleted_when_scaled(set: &Meta) -> Annotation {
     (annotation::DELETE_WHEN_SCALED, set.uid.to_string())
 }
 
-/// Returns whether a volume claim has received the labels of its template. As in a StatefulSet,
-/// they are added only once, so users can change them afterwards.
+/// Returns whether lws has copied the labels of a volume claim template to this claim. As in a
+/// StatefulSet, the labels are copied only once, so users can change them afterwards.
 pub fn is_template_labeled(claim: &Meta) -> bool {
     claim.annotation(annotation::TEMPLATE_LABELED) == "true"
 }

@@ -25,8 +25,9 @@ pub(crate) fn merge(known: &[RecentFailure], new: &[RecentFailure]) -> Vec<Recen
     {
         all.remove(oldest);
     }
-    // Always keep the latest failure for each deadline, even in a crash loop. Its time limits how
-    // soon the next group is recreated for that deadline.
+    // Always keep the latest missed unready deadline and the latest missed startup deadline, even
+    // if crashes fill the list. lws needs their times to limit how often it recreates groups for
+    // these deadlines.
     let pacing = [UNREADY_DEADLINE_EXCEEDED, STARTUP_DEADLINE_EXCEEDED]
         .map(|reason| all.iter().position(|it| it.reason == reason));
     for index in (0..all.len()).rev() {
@@ -57,7 +58,8 @@ pub(crate) fn describe(failure: &RecentFailure) -> String {
     text
 }
 
-/// Returns the end of a message, which is where a log or a Python traceback has the error.
+/// Shortens a message to its last characters, because a log or a Python traceback ends with the
+/// error.
 pub(crate) fn truncate(message: &str) -> &str {
     let message = message.trim();
     let start = message.char_indices().nth_back(MAX_MESSAGE_CHARS - 1);

@@ -17,17 +17,19 @@ use lws_api::names::label;
 use super::UidBinding;
 use crate::model::{Lws, Meta, clock};
 
-/// How long the pods of a group that is deleted for its capacity may take to disappear. After that,
-/// a pod that is stuck terminating no longer delays the deletion of the next group.
+/// How long lws waits for a group's pods to disappear after deleting the group to free its
+/// capacity. After that, a pod that is stuck terminating no longer delays the deletion of the next
+/// group.
 const RECLAIM_TIMEOUT: Duration = Duration::from_secs(600);
 /// The longest time for which a new leader keeps its scheduling gate after lws has deleted the
 /// previous group to free its capacity.
 const MAX_GATED_TIME: Duration = Duration::from_secs(3600);
-/// The longest backoff before lws deletes another group for its capacity, unless
+/// The longest backoff before lws deletes another group to free its capacity, unless
 /// `schedulingDeadlineSeconds` is longer.
 const MAX_BACKOFF: Duration = Duration::from_secs(3600);
-/// How long new leaders avoid the topology domains that were too small for a deleted group. The
-/// limit also ends the retries if an admission policy rejects the added node affinity.
+/// How long new leaders get a node affinity that avoids the topology domains which lacked capacity
+/// for a whole group. If an admission policy rejects that affinity, lws also stops retrying it
+/// after this time.
 const AVOIDANCE_PERIOD: Duration = Duration::from_secs(600);
 
 /// Returns `schedulingDeadlineSeconds`, after which lws may delete a partially scheduled group to
@@ -39,16 +41,17 @@ pub fn deadline(lws: &Lws) -> Option<Duration> {
     lws.spec.scheduling_deadline()
 }
 
-/// Returns `status.reclaims`. Returns `None` if `schedulingDeadlineSeconds` is unset, so removing
-/// that field disables the stored entries.
+/// Returns `status.reclaims`, which lists the groups that lws deletes to free their capacity.
+/// Returns `None` if `schedulingDeadlineSeconds` is unset, so that removing that field cancels the
+/// deletions.
 pub fn read(lws: &Lws) -> Option<&ReclaimStatus> {
     deadline(lws)?;
     lws.status.reclaims.as_ref()
 }
 
-/// Returns the groups that lws deletes for their capacity in the current *round* (a series of such
-/// deletions in the namespace). Until the round ends, their new leaders keep the scheduling gate
-/// and get no workers.
+/// Returns the groups that lws deletes to free their capacity in the current *round* (a series of
+/// such deletions in the namespace). Until the round ends, the replacement leaders of these groups
+/// keep their scheduling gate and get no workers.
 pub fn in_round(lws: &Lws, now: Timestamp) -> impl Iterator<Item = &ReclaimedGroup> {
     read(lws)
         .into_iter()
@@ -56,8 +59,8 @@ pub fn in_round(lws: &Lws, now: Timestamp) -> impl Iterator<Item = &ReclaimedGro
         .filter(move |group| pending_end(group.time.as_ref(), MAX_GATED_TIME, now).is_some())
 }
 
-/// Returns whether `leader` must keep its scheduling gate, because lws deleted the previous group
-/// with its index to free capacity for other groups. This applies only to `groupIdentity: Ordinal`.
+/// Returns whether `leader` must keep its scheduling gate, because it replaces a group that lws
+/// deleted to free capacity for other groups. This applies only to `groupIdentity: Ordinal`.
 pub fn gates_replacement(lws: &Lws, leader: &Meta, now: Timestamp) -> bool {
     in_round(lws, now).any(|reclaimed| {
         reclaimed.group == leader.label(label::GROUP_INDEX) && !names_leader(reclaimed, leader)
@@ -71,23 +74,23 @@ pub fn due<'a>(lws: &'a Lws, leader: &Meta, now: Timestamp) -> Option<&'a Reclai
         .find(|reclaimed| names_leader(reclaimed, leader) && timeout(reclaimed, now).is_some())
 }
 
-/// Returns whether an entry of `status.reclaims` refers to this very leader pod, and not to its
-/// replacement.
+/// Returns whether `leader` is the pod that an entry of `status.reclaims` selects for deletion. A
+/// replacement with the same name is not.
 pub fn names_leader(reclaimed: &ReclaimedGroup, leader: &Meta) -> bool {
     UidBinding::new(&leader.uid).matches(&reclaimed.leader_uid)
 }
 
-/// Returns when lws stops waiting for the deletion of a group in `status.reclaims`, or `None` if
-/// that time has passed.
+/// Returns the time at which lws stops waiting for the pods of `reclaimed` to disappear, and may
+/// delete the next group to free capacity. Returns `None` if that time has passed.
 pub fn timeout(reclaimed: &ReclaimedGroup, now: Timestamp) -> Option<Timestamp> {
     pending_end(reclaimed.time.as_ref(), RECLAIM_TIMEOUT, now)
 }
 
-/// Returns the time before which no further group of `lws` is deleted to free its capacity, or
+/// Returns the time until which lws pauses deleting groups of this set to free their capacity, or
 /// `None` if that time has passed.
 ///
-/// The delay is `schedulingDeadlineSeconds`, doubled for each consecutive round (series of
-/// deletions) that let no group become fully scheduled.
+/// The pause is `schedulingDeadlineSeconds`. It doubles with each consecutive round (series of such
+/// deletions) after which no group became fully scheduled.
 pub fn backoff_end(lws: &Lws, now: Timestamp) -> Option<Timestamp> {
     let (deadline, status) = (deadline(lws)?, read(lws)?);
     let rounds = u32::try_from(status.unsuccessful_rounds).ok()?;
@@ -100,8 +103,8 @@ pub fn backoff_end(lws: &Lws, now: Timestamp) -> Option<Timestamp> {
     pending_end(status.round_end_time.as_ref(), delay, now)
 }
 
-/// Returns the topology domains that were recently too small for a group. A leader whose scheduling
-/// gate is removed now should avoid them.
+/// Returns the topology domains that recently lacked capacity for a whole group. When lws removes a
+/// leader's scheduling gate, the leader should avoid these domains.
 pub fn avoided_domains(lws: &Lws, now: Timestamp) -> &[String] {
     match read(lws) {
         Some(status)

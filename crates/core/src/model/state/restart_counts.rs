@@ -29,8 +29,8 @@ pub enum RestartCountsError {
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct RestartCounts {
     counts: BTreeMap<String, i32>,
-    /// For each key, a digest of the UID of the last leader that was counted. It keeps a retried
-    /// reconcile from counting the same restart twice.
+    /// For each group, a digest of the UID of the last leader whose restart was counted. It keeps a
+    /// retried reconcile from counting the same restart twice.
     counted_leaders: BTreeMap<String, String>,
 }
 
@@ -77,12 +77,12 @@ impl RestartCounts {
         format!("{revision_key}/{group_index}")
     }
 
-    /// Lets a group without a restart count take over the highest count that a deleted group of the
-    /// same revision has left. `in_use` has the keys of the existing groups. Returns whether
-    /// anything changed.
+    /// If the group has no restart count, moves the highest count of a deleted group of the same
+    /// revision to it. `in_use` has the keys of the existing groups. Returns whether anything
+    /// changed.
     ///
-    /// With `groupIdentity: Hash`, a replacement group has a new index, so it would otherwise start
-    /// counting at 0.
+    /// With `groupIdentity: Hash`, a replacement group has a new index. It would otherwise start
+    /// counting at 0, and never reach `maxGroupRestarts`.
     pub fn inherit(
         &mut self,
         revision_key: &str,
@@ -103,8 +103,8 @@ impl RestartCounts {
         true
     }
 
-    /// Drops the restart counts that deleted groups of this revision have left, except for the
-    /// `number` highest. `in_use` has the keys of the existing groups. Returns whether anything
+    /// Removes the restart counts of this revision's deleted groups, except for the highest
+    /// `number` of them. `in_use` has the keys of the existing groups. Returns whether anything
     /// changed.
     pub fn keep_highest(
         &mut self,
@@ -120,7 +120,8 @@ impl RestartCounts {
         self.retain(|key| !obsolete.contains(key))
     }
 
-    /// Returns the revision's keys that are not in `in_use`, by descending count and then by key.
+    /// Returns the keys of this revision's deleted groups (those not in `in_use`), highest restart
+    /// count first. Ties are ordered by key.
     fn highest(&self, revision_key: &str, in_use: &BTreeSet<String>) -> Vec<String> {
         let is_of_revision = |key: &str| {
             key.rsplit_once('/')

@@ -8,8 +8,8 @@ use crate::model::Meta;
 
 const DELAYED: &str = "delayed";
 
-/// The state of a group's running `failurePolicy` deadline. It is stored on the leader, because the
-/// pod statuses do not show it.
+/// Records since when a group has been unready, for the deadlines of `failurePolicy`. It is stored
+/// in an annotation on the leader, because the pod statuses do not always show that time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UnreadyRecord {
     /// The time from which the deadline counts.

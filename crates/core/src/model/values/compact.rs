@@ -25,10 +25,10 @@ struct EntrySpan {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Key {
-    /// A position in [`INTERNED`].
+    /// The key is the shared string at this index of [`INTERNED`].
     Interned(u16),
-    /// The length of a key that is stored in `text`, just before its value. Kubernetes allows at
-    /// most 317 bytes.
+    /// The key is stored in `text`, just before its value, and has this length. Kubernetes allows
+    /// at most 317 bytes.
     Inline(u16),
 }
 

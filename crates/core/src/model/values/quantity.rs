@@ -77,8 +77,9 @@ impl Quantity {
     ///
     /// The format matters: changing `1Gi` to `1073741824` in a StatefulSet replaces its pods.
     pub(crate) fn storage_key(&self) -> String {
-        // Kubernetes writes the largest suffix that leaves an integer. If no suffix does, as for
-        // `1.5Ki` and `5e1`, the notation is lost, so leave it out of the key.
+        // Kubernetes stores a quantity with the largest suffix that leaves an integer. If there is
+        // no such suffix, it stores a plain number: `1.5Ki` becomes `1536`. The key must then not
+        // depend on the notation.
         let nanos = self.nanos().unwrap_or_default();
         let is_multiple = |factor: i128| nanos != 0 && nanos % (factor * NANOS_PER_UNIT) == 0;
         let format = match self.format {

@@ -25,8 +25,9 @@ pub struct Metadata {
     pub(crate) meta: Meta,
     /// A hash of labels, annotations and owner references, to detect edits by other clients.
     pub(crate) hash: u64,
-    /// Whether `managedFields` still lists the POST by lws as an `Update` operation. That entry
-    /// must become `Apply` before a server-side apply can remove its fields.
+    /// Whether `managedFields` still records the object's creation by lws as an `Update` operation.
+    /// Until that entry is changed to `Apply`, a server-side apply cannot remove the fields that
+    /// were set at creation.
     pub(crate) needs_managed_fields_upgrade: bool,
     /// The label and annotation keys by which [deployment tools track](is_tool_key) the object.
     pub(crate) tool_keys: Box<[Box<str>]>,

@@ -11,10 +11,12 @@ use crate::model::{CompactMap, Meta, ObjectKey, wire};
 pub struct Deployment {
     /// Metadata, with only the labels and annotations that the controllers read.
     pub meta: Meta,
-    /// A hash of labels, annotations and owner references, which `generation` does not cover.
+    /// A hash of labels, annotations and owner references. It reveals edits to them, which
+    /// `generation` may not show.
     pub metadata_hash: u64,
-    /// Whether `managedFields` still lists the POST by lws as an `Update` operation. That entry
-    /// must become `Apply` before a server-side apply can remove its fields.
+    /// Whether `managedFields` still records the object's creation by lws as an `Update` operation.
+    /// Until that entry is changed to `Apply`, a server-side apply cannot remove the fields that
+    /// were set at creation.
     pub needs_managed_fields_upgrade: bool,
     /// `spec.replicas`, 1 if absent.
     pub replicas: i32,
@@ -22,7 +24,7 @@ pub struct Deployment {
     pub selector: Option<CompactMap>,
     /// The pod template annotations that the controllers read.
     pub template_annotations: CompactMap,
-    /// The pod template, if its pods are leaders.
+    /// The pod template if this Deployment runs leader pods, or else `None`.
     pub leader_template: Option<Packed>,
     /// The fields of the pod template that other clients own, as `FieldsV1` JSON for each client.
     pub edited_fields: Box<[Packed]>,

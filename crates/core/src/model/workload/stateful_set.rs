@@ -12,10 +12,12 @@ use crate::model::{CompactMap, Meta, ObjectKey, wire};
 pub struct StatefulSet {
     /// Metadata, with only the labels and annotations that the controllers read.
     pub meta: Meta,
-    /// A hash of labels, annotations and owner references, which `generation` does not cover.
+    /// A hash of labels, annotations and owner references. It reveals edits to them, which do not
+    /// change `generation`.
     pub metadata_hash: u64,
-    /// Whether `managedFields` still lists the POST by lws as an `Update` operation. That entry
-    /// must become `Apply` before a server-side apply can remove its fields.
+    /// Whether `managedFields` still records the object's creation by lws as an `Update` operation.
+    /// Until that entry is changed to `Apply`, a server-side apply cannot remove the fields that
+    /// were set at creation.
     pub needs_managed_fields_upgrade: bool,
     /// `spec.replicas`, 1 if absent.
     pub replicas: i32,
@@ -27,9 +29,9 @@ pub struct StatefulSet {
     pub selector: Option<CompactMap>,
     /// `spec.volumeClaimTemplates`. `None` if there are none, and for a worker StatefulSet.
     pub claim_templates: Option<Packed<Vec<Value>>>,
-    /// Whether Kubernetes may delete this StatefulSet's volume claims. True if `deletes_claims` is
-    /// true. Also true until the StatefulSet controller has observed the latest edit, because an
-    /// earlier retention policy may still apply.
+    /// Whether Kubernetes may delete this StatefulSet's volume claims. Unlike `deletes_claims`,
+    /// this is also true until the StatefulSet controller has observed the latest edit, because it
+    /// may still act on a previous `Delete` policy.
     pub may_delete_claims: bool,
     /// Whether the StatefulSet has claim templates, and `Delete` in its
     /// `persistentVolumeClaimRetentionPolicy`.
@@ -39,7 +41,7 @@ pub struct StatefulSet {
     pub tool_keys: Box<[Box<str>]>,
     /// The pod template annotations that the controllers read.
     pub template_annotations: CompactMap,
-    /// The pod template, if its pods are leaders.
+    /// The pod template if this StatefulSet runs leader pods, or else `None`.
     pub leader_template: Option<Packed>,
     /// The fields of the pod template that other clients own, as `FieldsV1` JSON for each client.
     pub edited_fields: Box<[Packed]>,

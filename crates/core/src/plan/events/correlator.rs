@@ -49,8 +49,8 @@ struct Series {
 }
 
 impl Series {
-    /// Returns when the next update of the event series is due. If there are no new occurrences,
-    /// returns when the series ends.
+    /// Returns the time at which the next update of the event series is due. If there are no new
+    /// occurrences, returns the time at which the series ends.
     fn deadline(&self) -> Duration {
         self.posted_at
             + match self.posted_count {
@@ -127,7 +127,7 @@ impl EventCorrelator {
         posts
     }
 
-    /// Returns when [`EventCorrelator::due`] must be called next.
+    /// Returns the time at which [`EventCorrelator::due`] must be called next.
     pub fn next_deadline(&self) -> Option<Duration> {
         self.deadline
     }

@@ -18,15 +18,15 @@ use crate::policies::capacity::{Pool, Shortages, competing_peers};
 /// that are ready but cordoned are ignored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PoolState {
-    /// Enough nodes have been ready since this time.
+    /// The pods can move to other nodes. Enough of those nodes have been ready since this time.
     Usable(Timestamp),
     /// The set's pods are on one lost node, and no other node of the pool is ready.
     NoOtherNode,
-    /// The set's pods are on several lost nodes, and most nodes of the pool are lost.
+    /// The pods stay, because the outage is wide: the set has lost several nodes, and most nodes
+    /// that could run its pods are lost.
     MostlyLost,
-    /// Another group is already unschedulable, so a replacement would be unschedulable too. When
-    /// the lost node returns, each of the two groups could get only some of its nodes, and neither
-    /// would serve.
+    /// No node is free, because another group is already unschedulable. If lws recreated this group
+    /// too, the two could split the nodes once the lost node returns, and neither would serve.
     Full,
 }
 
@@ -92,7 +92,8 @@ impl NodePools {
         }
     }
 
-    /// Returns the state of the leaders' pool if `pod` is a leader, or else of the workers' pool.
+    /// Returns whether other nodes could run `pod`, which depends on whether it is a leader or a
+    /// worker.
     pub(crate) fn of(&self, pod: &Pod) -> PoolState {
         if pod.is_leader() {
             self.leaders
@@ -112,18 +113,19 @@ fn lost_pods<'a>(set: &'a Lws, cache: &'a Cache) -> impl Iterator<Item = &'a Pod
         .filter(move |pod| !pod.meta.is_terminating() && cache.is_member(set, pod))
 }
 
-/// Returns whether the user has set `nodeLost.afterSeconds`. The group then leaves its lost node
-/// even if its replacement is expected to wait.
+/// Returns whether the user has set `nodeLost.afterSeconds`. lws then recreates a group on a lost
+/// node even if no other node has free capacity.
 pub(crate) fn has_explicit_delay(lws: &Lws) -> bool {
     let policy = lws.spec.failure_policy.as_ref();
     let node_lost = policy.and_then(|it| it.node_lost.as_ref());
     node_lost.is_some_and(|it| it.after_seconds.is_some())
 }
 
-/// Returns whether a group that competes for the nodes of `lws` is unschedulable.
+/// Returns whether a group that competes for the nodes of `lws` is unschedulable, which shows that
+/// no node is free.
 ///
-/// Once another group has left a lost node, only groups that were unschedulable before the loss
-/// count. Otherwise, that group's pending replacement would block the recovery of all other groups.
+/// Once lws has moved a group off a lost node, only groups that were unschedulable before the loss
+/// count. Otherwise, the first pending replacement would keep all other groups on their lost nodes.
 // Tests: `group_stays_while_a_peer_is_unschedulable_unless_that_may_be_a_recovery`,
 // `group_stays_for_another_role_only_if_that_needs_the_same_nodes`.
 fn is_full(lws: &Lws, cache: &Cache) -> bool {

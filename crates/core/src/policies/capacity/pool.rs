@@ -47,14 +47,15 @@ impl Pool {
         }
     }
 
-    /// Returns the pool of the worker template of `lws`, because the workers need most of the
-    /// nodes.
+    /// Returns the nodes that could run the workers of `lws`. Ignores the leaders, because the
+    /// workers need most of the nodes.
     pub fn of(lws: &Lws, cache: &Cache) -> Self {
         let template = &lws.spec.leader_worker_template.worker_template;
         Self::of_template(template, lws, cache)
     }
 
-    /// Returns the pool of a leader or worker `template` from any revision of `lws`.
+    /// Returns the nodes that could run the pods of `template`, a leader or worker template from
+    /// any revision of `lws`.
     pub fn of_template(template: &PodTemplate, lws: &Lws, cache: &Cache) -> Self {
         let pods = cache.pods_of(lws.key());
         let used = Vec::from_iter(pods.filter_map(|pod| cache.node(&pod.node).map(Arc::as_ref)));

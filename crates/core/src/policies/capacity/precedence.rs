@@ -1,7 +1,7 @@
-//! Finds the groups that cannot serve, so that groups that can serve get their capacity.
+//! Finds the groups that cannot serve, so that their capacity goes to groups that can.
 //!
-//! If such a group is outdated, a rollout retires it regardless of `maxUnavailable`. Otherwise, the
-//! capacity controller deletes it, provided that the set has a `capacityPolicy`.
+//! A rollout removes such a group regardless of `maxUnavailable` if its revision is outdated. If
+//! not, the capacity controller deletes the group, provided that the set has a `capacityPolicy`.
 
 use std::sync::Arc;
 
@@ -19,8 +19,8 @@ pub fn cannot_serve(group: &Members, lws: &Lws, cache: &Cache) -> bool {
     NotServingReason::of(group, lws, cache).is_some()
 }
 
-/// Why an unready group will not serve, as opposed to still loading its model. All reasons but the
-/// first apply only if the group's revision has never been available.
+/// The reason why an unready group is not expected to become ready. Only `ContainerCannotStart`
+/// applies to a revision that has been available.
 enum NotServingReason {
     /// A container cannot start, for example because its image is missing.
     ContainerCannotStart,
@@ -110,8 +110,9 @@ impl NonServingGroup {
         })
     }
 
-    /// Returns the group of `leader` if it occupies capacity and cannot serve. If its revision [has
-    /// an unusable role](super::has_unusable_role), even a ready group cannot serve.
+    /// Returns the group of `leader` if it occupies capacity and cannot serve. Even a ready group
+    /// cannot serve if it depends on [a role that is failing or lacks
+    /// capacity](super::has_unusable_role).
     pub fn if_unable_to_serve(
         leader: &Arc<Pod>,
         lws: &Lws,
@@ -149,8 +150,8 @@ impl NonServingGroup {
 pub struct CapacityDemand {
     /// The nodes that the unschedulable leaders and workers could use.
     pools: Vec<Pool>,
-    /// Whether a ResourceQuota rejects a pod. Every pod of the namespace then counts as occupying
-    /// wanted capacity.
+    /// Whether the groups wait for quota. Every pod of the namespace is then assumed to use some of
+    /// that quota.
     // Test: `every_non_serving_group_occupies_capacity_while_a_quota_is_exceeded`.
     quota: bool,
 }

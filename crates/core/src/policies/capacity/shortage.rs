@@ -12,9 +12,9 @@ pub enum Lack {
     Nodes,
     /// A pod's volume rules out a node that has free capacity, or rules out all nodes.
     Volumes,
-    /// Pod affinity, anti-affinity, topology spread or a shared ResourceClaim rules out a node.
-    /// That node has free capacity, because kube-scheduler checks these constraints only on nodes
-    /// where the pod's requests fit.
+    /// A node has free capacity, but pod affinity, anti-affinity, topology spread or a shared
+    /// ResourceClaim rules it out. (kube-scheduler reports these reasons only for nodes where the
+    /// pod's requests fit.)
     Topology,
     /// A ResourceQuota rejects a worker, or may be rejecting a pod's ResourceClaim.
     Quota,
@@ -76,7 +76,7 @@ impl Shortage {
     }
 
     /// Returns whether the group is *confined*: its bound pods restrict the nodes that its other
-    /// pods can use. A new group could then be scheduled on nodes that this group cannot use.
+    /// pods can use, for example to one rack. Recreating the group could then help.
     // Test: `no_group_waits_for_one_whose_bound_pods_keep_it_from_free_capacity`.
     pub fn is_confined(&self) -> bool {
         let leader = &self.members.leader;
@@ -91,10 +91,11 @@ impl Shortage {
     }
 }
 
-/// Returns since when a ResourceQuota has blocked a worker or a ResourceClaim of the group.
+/// Returns the time since which a ResourceQuota has blocked a worker or a ResourceClaim of the
+/// group.
 ///
-/// The set reports one quota error for all its groups. The error does not apply to the missing
-/// workers of a group that has no worker StatefulSet yet.
+/// The set's quota error names no group. It is taken to apply if the group's worker StatefulSet
+/// exists but lacks pods, or if a pod lacks its ResourceClaim.
 // Tests: `group_lacks_quota_only_if_it_has_asked_for_a_worker_that_is_missing`,
 // `only_a_reported_wait_for_the_claim_of_a_template_is_a_lack_of_quota`.
 fn over_quota_since(group: &Members, lws: &Lws, cache: &Cache) -> Option<Timestamp> {

@@ -44,8 +44,8 @@ pub fn protects_old_groups(lws: &Lws) -> bool {
 /// failing or stalled.
 ///
 /// lws does not fall back to a revision that is failing too. If the stable revision starts to fail
-/// after its template was restored, it gets one minute to recover. One failed image pull therefore
-/// does not end a surge eviction.
+/// after the fallback, it gets one minute to recover, so that a single failed image pull does not
+/// end the fallback.
 // Test: `surge_group_fails_one_pull_beside_a_mistyped_tag`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct StableRevision {
@@ -59,10 +59,11 @@ pub struct StableRevision {
     /// When the stable revision will have been failing for one minute. lws then stops using its
     /// template.
     pub ends_at: Option<Timestamp>,
-    /// Whether the leaders' StatefulSet or Deployment has the template of the stable revision.
+    /// Whether lws has restored the stable (old) template in the leaders' StatefulSet or
+    /// Deployment.
     pub is_in_use: bool,
-    /// Whether the set needs the stable template, because stable groups are missing or new groups
-    /// have yet to be removed.
+    /// Whether the set needs the stable (old) template, because old groups are missing or groups of
+    /// the bad revision have yet to be removed.
     pub lacks_groups: bool,
 }
 
@@ -81,8 +82,9 @@ impl StableRevision {
         let target = latest_revision(lws, cache)?.key();
         let revision = lws.status.ever_available_revisions.first()?;
         let is_in_use = cache.leader_workload(lws)?.label(label::REVISION) == revision;
-        // A pause clears the `Stalled` condition. If the stable template is in use, treat a paused
-        // rollout as stalled, so that the template stays.
+        // Pausing a rollout clears the `Stalled` condition. If lws has already restored the old
+        // template, treat the paused rollout as stalled. Otherwise, the pause would bring back the
+        // bad template.
         let is_paused = state::is_lws_paused(&lws.meta);
         let is_stalled = is_stalled(lws, cache) || (is_paused && is_in_use);
 
@@ -136,16 +138,18 @@ fn lacks_groups(rollout: BadRollout, stable: &str, target: &str, lws: &Lws, cach
     let has_new_group = new.iter().any(|leader| !leader.meta.is_terminating());
     match rollout {
         BadRollout::Reverted => replicas == 0 || present < unsigned(replicas) || has_new_group,
-        // A stalled or paused rollout adds old groups by itself, but does not bring back a group
-        // that it has replaced. So restore the old template only if no old group is left.
+        // During a stalled or paused rollout, a scale-up adds old groups anyway. Restore the old
+        // template only if the rollout has replaced the last old group, because nothing else would
+        // bring that group back.
         // Test: `hang_while_the_old_group_restarts`.
         BadRollout::Halted => replicas > 0 && has_new_group && old.is_empty(),
-        // At 0 replicas, keep the old template. Kubernetes would otherwise regard the rollout as
-        // complete.
+        // At 0 replicas, keep the old template. Kubernetes would otherwise complete the rollout,
+        // and a later scale-up would create only groups of the failing revision.
         // Test: `old_revision_returns_from_0_replicas_beside_a_mistyped_tag`.
         BadRollout::Running if replicas == 0 => true,
-        // A new group is loading on its own nodes, and may be almost ready. Do not discard it for
-        // an old group that is only being recreated.
+        // A group of the new revision is scheduled, and may be almost ready. Restoring the old
+        // template would discard that group, so do not restore it just because an old group is
+        // restarting.
         // Test: `new_group_finishes_its_third_start_while_the_old_group_restarts`.
         BadRollout::Running if is_loading(target, lws, cache) => {
             requested_groups(stable, lws, cache) < replicas
@@ -157,7 +161,8 @@ fn lacks_groups(rollout: BadRollout, stable: &str, target: &str, lws: &Lws, cach
 /// Returns whether the group of `leader` counts toward `spec.replicas`: the scheduler has tried its
 /// pods, or it has exceeded `maxGroupRestarts` and is meant to stay down.
 fn counts_as_replica(leader: &Arc<Pod>, lws: &Lws, cache: &Cache) -> bool {
-    // An Ordinal surge group makes up for a missing index only while it serves.
+    // A surge group (an index from `spec.replicas` up) stands in for a missing group only while it
+    // serves.
     // Tests: `crashed_group_returns_beside_a_hang_after_old_failures`,
     // `bad_rollout_and_undo_while_a_node_is_away`.
     if !leader.is_hash() && leader.meta.group_index() >= Some(unsigned(lws.spec.replicas())) {
@@ -207,9 +212,9 @@ fn requested_groups(revision: &str, lws: &Lws, cache: &Cache) -> i32 {
     }
 }
 
-/// Returns the time from which an old group lacks capacity, in `lws` or in another child of its
-/// DisaggregatedSet. A group is old if its revision has been available. An Ordinal group whose
-/// replacement is blocked counts too, because it needs capacity for a surge group.
+/// Returns the time from which an old group lacks capacity, in `lws` or in another set of its
+/// DisaggregatedSet. A group is old if its revision has been available. An Ordinal group that a
+/// stuck pod keeps from being recreated counts too, because a surge group must stand in for it.
 pub fn old_group_lacks_capacity_at(lws: &Lws, cache: &Cache) -> Option<Timestamp> {
     if cache
         .leaders_of(lws.key())
@@ -231,8 +236,8 @@ pub fn old_group_lacks_capacity_at(lws: &Lws, cache: &Cache) -> Option<Timestamp
             set.was_ever_available(key)
                 && !was_applied_after_failure(applied, set.failing_since(key))
         };
-        // If `lws` itself exceeds a quota, the rejected pod may belong to a new group. So count the
-        // quota only if old groups are missing.
+        // The quota error of `lws` could be about a group of the new revision. So attribute the
+        // error to the old groups only if some old groups are not scheduled.
         // Test: `slow_load_is_not_failing_while_a_quota_rejects_only_new_groups`.
         let lacks_quota = || {
             let old = cache.leaders_of(set.key()).filter(|it| is_old(it));
@@ -253,9 +258,9 @@ pub fn old_group_lacks_capacity_at(lws: &Lws, cache: &Cache) -> Option<Timestamp
     times.into_iter().min()
 }
 
-/// Returns whether the DisaggregatedSet child `new` may repair the failing child `old`. That is so
-/// if `new` was created after `old` began to fail, or if the user has rolled back from `old` to
-/// `new`.
+/// Returns whether `new` may repair the failing `old`, both LeaderWorkerSets of one
+/// DisaggregatedSet. It may if `new` was created after `old` began to fail, or if the user has
+/// rolled back from `old` to `new`.
 pub fn follows_failure_of(new: &Lws, old: &Lws) -> bool {
     let (applied, since) = (new.meta.creation_timestamp, old.role_failing_since());
     was_applied_after_failure(applied, since)
@@ -278,9 +283,10 @@ pub fn has_unusable_role(child: &Lws, cache: &Cache) -> bool {
     required_roles(child, cache).any(is_unusable) && stable_roles(child, cache).next().is_some()
 }
 
-/// Returns whether the new `group` may have taken the nodes of an old role: that role went down
-/// during the rollout, before `group` was scheduled. Returns false if all other new roles have been
-/// available, because `group` is then about to end the outage.
+/// Returns whether `group`, of a new revision, may have taken the nodes of an old revision's role.
+/// That is assumed if the old role went down during the rollout, before `group` was scheduled.
+/// Returns false if all other new roles have been available, because the new revision then only
+/// needs `group` to serve.
 // Test: `old_role_crashes_twice_beside_a_hang_on_a_full_pool`.
 pub(super) fn took_nodes_of_old_role(group: &Members, child: &Lws, cache: &Cache) -> bool {
     let pending = child.meta.creation_timestamp..=group.placed_at();
@@ -311,7 +317,8 @@ fn stable_roles<'a>(child: &'a Lws, cache: &'a Cache) -> impl Iterator<Item = &'
     })
 }
 
-/// Lists the roles that have the same slice and revision as `child`, except those of size 0.
+/// Lists the roles that `child` needs in order to serve: the LeaderWorkerSets with its slice and
+/// revision. Omits roles that are meant to have no replicas.
 pub(super) fn required_roles<'a>(
     child: &'a Lws,
     cache: &'a Cache,

@@ -56,7 +56,8 @@ pub struct DisruptionBudgets {
 enum Coverage<'a> {
     Missing(UserBudgets<'a>),
     Owned(&'a Pdb, UserBudgets<'a>),
-    /// A restore or an orphaning deletion left the budget without an owner.
+    /// lws's budget exists, but has no owner, for example after a restore from a backup or a
+    /// deletion with `--cascade=orphan`.
     Orphaned(&'a Pdb),
     /// The budget of a deleted owner with the same name awaits garbage collection.
     Leftover,
@@ -164,8 +165,8 @@ impl DisruptionBudgets {
 
     /// Finds out which budget covers the pods of `scope`. `name` is the name for lws's own budget.
     ///
-    /// An orphaned budget, or one of a deleted set, is checked first, because it would be mistaken
-    /// for a user's budget. If the user's budgets select every pod, they take precedence, and lws
+    /// A budget that lws created may have no owner, or a deleted one. That case is checked first,
+    /// so that it is not mistaken for a user's budget. If the user's budgets select every pod, lws
     /// deletes its own.
     // Tests: `repairs_only_its_own_pdb_and_adopts_only_an_orphan`,
     // `own_pdb_is_deleted_if_a_users_pdb_selects_all_pods`.
@@ -271,8 +272,8 @@ impl DisruptionBudgets {
                 (pdb, adopt(kind, &pdb.meta, vec![owner]))
             }
             PdbWrite::Update(pdb, spec) => {
-                // The patch requires no resourceVersion. It would conflict most of the time,
-                // because the pod events that cause an update also change the budget's status.
+                // Send the patch without a resourceVersion precondition, which would usually fail.
+                // The pod events that cause this update also change the budget's status.
                 let precondition = Precondition::same_object(&pdb.meta);
                 let body = budget_spec::patch(&pdb.spec.unpack(), &spec);
                 let intent = Intent::patch(Target::of(kind, &pdb.meta), precondition, body);

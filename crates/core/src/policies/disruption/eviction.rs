@@ -55,14 +55,14 @@ pub struct EvictionRequest {
     pub labels: Option<BTreeMap<String, String>>,
     /// Whether the caller has already waited once, as [`EvictionDecision::Delay`] asks.
     pub is_delayed: bool,
-    /// Whether to decide without waiting for a surge group. True for a dry run, and after a
-    /// [`EvictionDecision::MarkLeader`] whose patch failed or whose `refusal` was `None`.
+    /// Whether to decide without waiting for a surge group. True for a dry run. Also true if the
+    /// webhook has already acted on [`EvictionDecision::MarkLeader`] for this request, and that did
+    /// not end in refusing the eviction.
     pub skips_surge_eviction: bool,
 }
 
 impl EvictionRequest {
-    /// Returns whether the request asks for a grace period other than the pod's own, which the
-    /// garbage collector would use.
+    /// Returns whether the request asks for a grace period other than the pod's own.
     fn overrides_grace_period(&self, pod: &Pod) -> bool {
         self.grace_period_seconds
             .is_some_and(|seconds| seconds != i64::from(pod.grace_period_seconds))
@@ -77,8 +77,8 @@ impl EvictionRequest {
         self.overrides_grace_period(pod) && self.grace_period_seconds < longest.map(i64::from)
     }
 
-    /// Returns the decision to read the node of `pod`. Returns `None` if the node was already read,
-    /// or the pod has no node.
+    /// Returns a decision that makes the webhook read the node of `pod` from the API server.
+    /// Returns `None` if the node was already read, or the pod has no node.
     fn read_node(&self, pod: &Pod) -> Option<EvictionDecision> {
         if self.is_node_draining.is_some() || !pod.is_bound() {
             return None;
@@ -99,7 +99,7 @@ impl EvictionRequest {
     }
 }
 
-/// The response to an eviction, or the API request that determines it.
+/// How the webhook answers an eviction, or what it must read or write first.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EvictionDecision {
     /// Leave the eviction to the API server.
@@ -110,19 +110,19 @@ pub enum EvictionDecision {
     /// The cached pod does not match a precondition of the request. Read the pod from the API
     /// server before responding with 409, because Karpenter never retries after a 409.
     Conflict,
-    /// Read the pod from the API server, because it is not cached. Allowing the eviction could
-    /// evict a replacement pod that is created meanwhile.
+    /// The pod is not cached, so read it from the API server. If the webhook simply allowed the
+    /// eviction, it could hit a new pod with the same name.
     Uncached,
     /// Respond with 404. The pod has just replaced an evicted one, and clients that retry by name
     /// would otherwise evict the group again and again.
     Replaced {
-        /// Whether the cached pod is bound to a node. If it is not, but the API server shows a
-        /// node, respond with 429 instead, because that node may be draining.
+        /// Whether the cached pod is bound to a node. If only the API server shows a node, respond
+        /// with 429 instead of 404, because that node may be draining too.
         is_bound: bool,
     },
-    /// Respond with 404, because the pod has exited, and only the finalizer of an
-    /// [exhausted](Pod::is_exhausted) group keeps it. After any other response, a drain would wait
-    /// for the pod to disappear.
+    /// Respond with 404, so that the drain continues. The pod has exited, but a finalizer keeps it
+    /// because its group [exceeded `maxGroupRestarts`](Pod::is_exhausted). After any other
+    /// response, the drain would wait for the pod to disappear.
     Exited,
     /// Respond with 429 and this message.
     Refuse(String),
@@ -138,8 +138,8 @@ pub enum EvictionDecision {
     },
     /// Decide again in a moment, when the cache shows the effect of concurrent evictions.
     Delay,
-    /// Write the eviction-request annotation on the leader. That starts a [surge
-    /// eviction](super::surge_evictions), or keeps it from expiring.
+    /// Write the eviction-request annotation on the leader. The annotation makes the controller
+    /// [start a replacement group](super::surge_evictions) before the eviction, or keep that group.
     MarkLeader {
         /// The namespace and name of the leader.
         leader: ObjectKey,
@@ -262,7 +262,7 @@ fn decide_for_group(
     let after_leader = match counting {
         Counting::Pod | Counting::LeaderThenPod => EvictionDecision::Allow,
         // If the request overrides the grace period, delete the worker directly. The garbage
-        // collector would use the pod's own grace period.
+        // collector would ignore the requested grace period.
         // Test: `requested_grace_period_reaches_the_worker_once_its_leader_is_evicted`.
         Counting::Leader if request.overrides_grace_period(pod) => {
             EvictionDecision::DeleteWorker(pod.meta.uid.clone())
@@ -276,8 +276,10 @@ fn decide_for_group(
     let slices = stranded::Slices::observe(lws, cache);
     let is_released = slices.released(now).contains(&leader);
     // Wait for a surge group before checking any budget, because a surge group lets the budget
-    // allow one more eviction. Do not wait if the node is about to shut down, the group must be
-    // recreated anyway, or the surge group would find no node.
+    // allow one more eviction. Do not wait if:
+    // - The node is about to shut down.
+    // - The group must be recreated anyway.
+    // - The group is tied to a topology domain in which a surge group would find no node.
     // Tests: `group_with_a_replaced_worker_does_not_wait`,
     // `released_group_waits_for_no_surge_group`.
     if !request.skips_surge_eviction
@@ -290,8 +292,7 @@ fn decide_for_group(
     }
 
     // If the budget is stale and may allow too many evictions, wait for the controller to update
-    // it. Do not wait if the group is released from the budget, so that its slice can leave a
-    // topology domain.
+    // it. A released group need not wait, because it is exempt from the budget.
     // Test: `released_group_waits_for_no_update_of_the_budget`.
     if leader.ready && !is_released && has_unreserved_worker(lws, cache, now) {
         return EvictionDecision::Wait;
@@ -330,9 +331,9 @@ fn decide_for_group(
             then: Box::new(after_leader),
         };
     }
-    // A drain evicts all pods of a node at once, so two slices could each be evicted because the
-    // other still serves. Delay the decision for the highest slice until the cache shows the other
-    // evictions.
+    // Concurrent evictions could stop two slices, each allowed because the other slice still
+    // serves. To break the tie, the slice with the highest index waits until the cache shows the
+    // other evictions.
     // Test: `last_slice_that_serves_is_kept_while_another_is_on_its_way_back`.
     if loss == SliceLoss::Highest && !request.is_delayed {
         return EvictionDecision::Delay;
@@ -378,8 +379,8 @@ fn await_replacement(
             (None, refusal) => return refusal.map(EvictionDecision::Refuse),
         },
     };
-    // Record in the leader's annotation whether a drain caused the eviction. Only then can lws
-    // remove a pending surge group as soon as the node is uncordoned.
+    // Record in the leader's annotation whether a drain caused the eviction. If so, lws can remove
+    // an unscheduled surge group as soon as the node is uncordoned.
     // Test: `annotation_records_a_drain_that_the_cache_does_not_show_yet`.
     let is_drain = request.is_node_draining == Some(true) || groups::is_drained(group, cache);
     if !is_drain && let Some(decision) = request.read_node(pod) {
@@ -534,8 +535,8 @@ fn has_member_name(pod: &ObjectKey, cache: &Cache) -> bool {
         .any(|lws| lws.spec.group_identity() == GroupIdentity::Ordinal)
 }
 
-/// Returns the leader whose deletion removes `pod`, or the decision for `pod` if there is no such
-/// leader.
+/// Returns the leader whose deletion also removes `pod`. If there is none, the error says how to
+/// answer the eviction of `pod`.
 fn leader_of<'a>(
     pod: &'a Arc<Pod>,
     cache: &'a Cache,
@@ -544,9 +545,9 @@ fn leader_of<'a>(
     if pod.is_leader() {
         return Ok(pod);
     }
-    // If the pod's owner is not cached, wait only while the pod is new. The owner reference may be
-    // invented, so the garbage collector may never delete the pod. The budget still applies to the
-    // pod itself.
+    // If the pod's owner is not cached, delay the eviction only while the pod is new. After that,
+    // the owner probably does not exist, so waiting could block the drain forever. The budget still
+    // applies to the pod.
     // Test: `pod_with_an_invented_owner_waits_only_while_it_is_new`.
     let without_owner = || {
         if is_new(&pod.meta, now) {

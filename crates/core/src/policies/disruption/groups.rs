@@ -129,8 +129,8 @@ pub(super) fn serving_groups<'a>(
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum ServingState {
     No,
-    /// A group has just become unready. It is protected from eviction until this time, but does not
-    /// justify the eviction of another group.
+    /// The group has just become unready. Until this time, it is still protected from eviction, but
+    /// lws does not rely on it to serve while another group is evicted.
     Until(Timestamp),
     Yes,
 }
@@ -176,10 +176,11 @@ impl ServingState {
 /// How the eviction of a group would affect the serving slices of its DisaggregatedSet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SliceLoss {
-    /// The eviction may proceed: the set keeps serving, the policy lets all groups go, or waiting
-    /// would not help.
+    /// The eviction may proceed: the set keeps serving, the policy allows all groups to be evicted,
+    /// or delaying the eviction would not prevent an outage.
     Acceptable,
-    /// The highest serving slice would stop, so the set would depend on a lower slice.
+    /// The serving slice with the highest index would stop, while a slice with a lower index still
+    /// serves.
     Highest,
     /// The last serving slice would stop, while another slice is recovering.
     Last,

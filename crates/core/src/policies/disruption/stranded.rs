@@ -31,8 +31,8 @@ pub(super) struct Slices {
 struct ObservedSlice {
     /// Whether any revision of the slice serves.
     serving: ServingState,
-    /// Whether the groups that are tied to one topology domain serve, although a group is
-    /// unschedulable. If they do not, the slice is stuck in that domain.
+    /// `No` if the slice is stuck: pod affinity ties its groups to one topology domain, a group is
+    /// unschedulable there, and fewer than `spec.replicas` groups serve.
     tied_groups: ServingState,
     has_drained_pod: bool,
     has_staying_pod: bool,
@@ -89,7 +89,7 @@ impl Slices {
             if slice.serving.counts_at(now) {
                 let others_down = down - u32::from(slice.serving != ServingState::Yes);
                 // Evicting the last serving slice causes an outage. Allow that only if all its pods
-                // are on drained nodes, because a pod that stays would keep the slice in its
+                // are on drained nodes. A remaining pod would tie the new groups to the same full
                 // topology domain.
                 let is_last = others_down + 1 == count(self.slices.iter());
                 if others_down >= self.limit
@@ -105,7 +105,8 @@ impl Slices {
         released
     }
 
-    /// Returns the times at which [`Self::released`] can change.
+    /// Returns the times at which a newly unready group stops counting as serving, which can change
+    /// the result of [`Self::released`].
     pub fn deadlines(&self) -> impl Iterator<Item = Timestamp> {
         let states = self
             .slices
@@ -145,9 +146,9 @@ impl ObservedSlice {
     }
 }
 
-/// Returns whether `spec.replicas` groups serve, for a set that is tied to a topology domain and
-/// has an unschedulable group. If they do, the unschedulable group is only a surge group. Returns
-/// `Yes` for any other set.
+/// Checks whether `set` is stuck in its topology domain. If pod affinity ties its groups to one
+/// domain and a group is unschedulable, returns whether `spec.replicas` groups still serve.
+/// Otherwise, returns `Yes` (not stuck).
 // Tests: `groups_of_a_leader_worker_set_are_released_only_if_they_attract_each_other`,
 // `unschedulable_surge_group_releases_no_group`.
 fn tied_groups(set: &Lws, cache: &Cache) -> ServingState {

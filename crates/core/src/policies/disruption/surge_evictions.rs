@@ -30,28 +30,31 @@ use crate::model::{IgnoredContainers, Lws, Members, Meta, Placement, Pod, clock,
 use crate::policies::capacity::{self, Shortages, StableRevision, has_unusable_role};
 use crate::status::conditions::{STALLED, UPDATE_IN_PROGRESS, find_true};
 
-/// The minimum time for which the eviction-request annotation stays valid after the wait has ended.
-/// Clients retry within 10 s, so the next retry finds the wait over instead of starting a new one.
+/// The minimum time for which the eviction-request annotation stays valid after
+/// `waitForReplacementSeconds` has passed. Clients retry within 10 s, so the next retry is allowed
+/// to proceed instead of starting another wait.
 // Test: `annotation_of_a_short_wait_lasts_until_the_next_retry`.
 const MIN_EXPIRY_DELAY: SignedDuration = SignedDuration::from_secs(15);
 
-/// The state of the surge evictions of one LeaderWorkerSet. Empty if the set has neither
-/// `waitForReplacementSeconds` nor a surge group for an eviction.
+/// The state of a LeaderWorkerSet's *surge evictions*, which start a replacement (surge) group
+/// before they evict a group. Empty if the set has neither `waitForReplacementSeconds` nor such a
+/// surge group.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct SurgeEvictions {
     /// `waitForReplacementSeconds`, or zero without that field.
     pub(crate) wait: SignedDuration,
-    /// Whether the set is stalled, or its rollout is paused or partitioned. A new eviction then
-    /// does not wait for a surge group, but a wait that has begun continues.
+    /// Whether the set is stalled, or its rollout is paused or partitioned. New evictions then do
+    /// not wait for a surge group, but evictions that already wait continue to.
     // Test: `pause_does_not_end_a_wait_that_has_begun`.
     pub(crate) needs_user_action: bool,
-    /// Whether the set or its DisaggregatedSet is in a rollout. The rollout's limits then allow no
-    /// surge group for an eviction.
+    /// Whether the set or its DisaggregatedSet is in a rollout. lws then adds no surge group for an
+    /// eviction.
     pub(crate) is_rolling: bool,
-    /// Whether an eviction was requested, and the policy allows none without a surge group.
+    /// Whether the policy allows an eviction only once a surge group is available. False unless an
+    /// eviction was requested.
     pub(crate) depends_on_surge_group: bool,
-    /// Whether an eviction was requested, and one of the `spec.replicas` groups of this set or of a
-    /// competing role is not scheduled.
+    /// Whether nodes are short even without a surge group: one of the `spec.replicas` groups of
+    /// this set, or of a competing role, is not scheduled. False unless an eviction was requested.
     pub lacks_nodes: bool,
     /// Another role whose pending groups would take the nodes of an evicted group. `None` unless an
     /// eviction was requested.
@@ -59,24 +62,26 @@ pub struct SurgeEvictions {
     /// The time since which the revision that a surge group would get [has been
     /// failing](Lws::is_failing).
     pub(crate) failing_since: Option<Timestamp>,
-    /// Whether the set has surge groups of the old revision while the new revision is failing,
-    /// stalled or unusable.
+    /// Whether the set has surge groups of the old revision, because the new revision is failing,
+    /// is stalled, or has a role that cannot serve.
     pub(crate) is_beside_failed_rollout: bool,
-    /// Whether an eviction was requested, and the set or role has only one replica in all slices
-    /// together.
+    /// Whether the set or role has only one replica in all slices together. False unless an
+    /// eviction was requested.
     pub(crate) has_one_group: bool,
     /// Whether a ResourceQuota rejects a pod of the set.
     pub(crate) exceeds_quota: bool,
     /// `spec.replicas`.
     pub(crate) desired: u32,
-    /// How many replicas the leaders' StatefulSet or Deployment has been given for surge evictions.
+    /// The number of replicas that lws has added to the leaders' StatefulSet or Deployment, to
+    /// replace groups before their eviction.
     pub(crate) eviction_surge: u32,
     /// All groups, sorted by the time of their eviction request. Omits the indexes that a
     /// scale-down is removing.
     pub(crate) groups: Vec<ObservedGroup>,
 }
 
-/// The facts about one group that surge evictions depend on. The group can be a surge group itself.
+/// The facts about one group that decide whether an eviction waits for a replacement (surge) group.
+/// Surge groups are observed too.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct ObservedGroup {
     pub leader: Arc<Pod>,
@@ -100,13 +105,12 @@ pub(crate) struct ObservedGroup {
     /// Whether the group needs no further capacity, because it is scheduled or has exceeded
     /// `maxGroupRestarts`.
     pub needs_no_capacity: bool,
-    /// When the group's start will have made no progress for `waitForReplacementSeconds`. `None` in
-    /// these cases:
+    /// The time at which lws stops waiting for this group to start: `waitForReplacementSeconds`
+    /// after its last progress. `None` in these cases:
     ///
     /// - The group is serving.
     /// - The group is terminating, or the scheduler has yet to try it.
-    /// - The group is scheduled and newer than the surge group, so it is loading after its
-    ///   eviction.
+    /// - The group was recreated after its eviction, is scheduled, and is loading its model.
     pub start_timeout_at: Option<Timestamp>,
     /// The time from which a stuck pod, or a pod on a lost node, [blocks the
     /// replacement](Cache::blocks_replacement_at) of this Ordinal group. `None` for a surge group.
@@ -123,7 +127,7 @@ impl ObservedGroup {
     }
 }
 
-/// How far the surge eviction of a serving group has progressed.
+/// How far an eviction has progressed that first waits for a replacement (surge) group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SurgeEvictionStage {
     /// The leader has no valid eviction-request annotation, so no eviction is waiting yet.
@@ -172,9 +176,9 @@ impl SurgeEvictions {
             };
             let placement = members.placement(lws);
             let is_placed = placement.is_scheduled();
-            // A scheduled group that is newer than the surge group replaces the evicted group. It
-            // gets no deadline, because loading the model can take longer than the wait. An older
-            // group gets one, because it may hang forever.
+            // Decide whether this group is the evicted group's successor: scheduled, and newer than
+            // the surge group. A successor gets no start timeout, because loading the model can
+            // take long. Any other unready group gets one, because it may hang forever.
             let has_returned =
                 is_placed && leader.meta.creation_timestamp > first_surge_group_created;
             let start_timeout_at = if available_at.is_some() || has_returned {
@@ -256,14 +260,15 @@ impl SurgeEvictions {
         Some(left)
     }
 
-    /// Returns how long the eviction-request annotation stays valid after the wait has ended.
+    /// Returns how long the eviction-request annotation stays valid after
+    /// `waitForReplacementSeconds` has passed.
     fn expiry_delay(&self) -> SignedDuration {
         self.wait.max(MIN_EXPIRY_DELAY)
     }
 
-    /// Returns a new time for the eviction-request annotation of `leader`, if the annotation is
-    /// close to expiry. The new time makes the wait end now. Without a renewal, a drain that a
-    /// budget blocks would lose its surge group, and would have to wait again.
+    /// Returns a new time for the eviction-request annotation of `leader`, if the annotation needs
+    /// renewal. The time is backdated, so that `waitForReplacementSeconds` does not start again. If
+    /// the annotation expired while a budget blocks the drain, lws would remove the surge group.
     // Test: `eviction_of_a_worker_marks_the_leader_and_waits_unless_it_is_urgent_or_a_dry_run`.
     pub(crate) fn renewal(&self, leader: &Pod, now: Timestamp) -> Option<Timestamp> {
         let renewed = now.checked_sub(self.wait).ok()?;
@@ -301,8 +306,8 @@ impl SurgeEvictions {
         self.groups.iter().filter(move |it| it.is_available(now))
     }
 
-    /// Returns how far the surge eviction of the group of `leader` has progressed. Returns `None`
-    /// if the eviction does not wait for a surge group at all.
+    /// Returns how far the eviction of `leader` is in its wait for a replacement (surge) group.
+    /// Returns `None` if the eviction need not wait at all.
     // Test: `group_waits_until_it_has_its_own_surge_group_or_the_wait_is_over`.
     pub(crate) fn stage(&self, leader: &Pod, now: Timestamp) -> Option<SurgeEvictionStage> {
         let is_requested = |group: &ObservedGroup| group.leader.meta.uid == leader.meta.uid;
@@ -335,7 +340,7 @@ impl SurgeEvictions {
 
     /// Returns a message if the eviction of `leader` must still be refused after
     /// `waitForReplacementSeconds`. That happens if pending groups of another role would take the
-    /// freed nodes.
+    /// evicted group's nodes.
     pub(crate) fn reason_to_stay(&self, leader: &Pod) -> Option<String> {
         let (group, role) = (&leader.key().name, self.overcommitted_role.as_ref()?);
         Some(format!(
@@ -380,16 +385,16 @@ impl SurgeEvictions {
 }
 
 /// Returns whether a terminating group has a pod on a lost node. Such a pod cannot finish
-/// terminating, so a surge eviction must not wait for the group to disappear.
+/// terminating, so lws treats the group's eviction as finished.
 // Test: `surge_eviction_ends_if_the_drained_node_is_lost`.
 fn is_leaving_lost_node(group: &Members, cache: &Cache) -> bool {
     group.leader.meta.is_terminating() && group.pods().any(|pod| cache.lost_node_of(pod).is_some())
 }
 
 /// Returns another role whose pending groups would permanently take the nodes of an evicted group
-/// of `lws`. That role has more groups that lack capacity than its `disruptionPolicy` allows to be
-/// down, for example after a scale-up. Pending groups of the same role need no check, because they
-/// use up its budget.
+/// of `lws`. Such a role has more pending groups than its `disruptionPolicy` allows to be down, for
+/// example after a scale-up. The role of `lws` needs no check, because its own pending groups make
+/// its budget refuse the eviction.
 // Test: `drain_gives_no_nodes_to_the_scale_up_of_another_role`.
 fn overcommitted_role(lws: &Lws, cache: &Cache) -> Option<Box<str>> {
     let mut waiting: BTreeMap<&str, u32> = BTreeMap::new();
@@ -420,8 +425,8 @@ fn cannot_return_at(lws: &Lws, leader: &Pod, cache: &Cache) -> Option<Timestamp>
         .min()
 }
 
-/// Returns `lws` and the sets that compete with it for nodes. Omits revisions with an unusable
-/// role, because they must release their nodes.
+/// Returns `lws` and the sets that compete with it for nodes. Omits a revision that cannot serve
+/// because one of its roles is down, since that revision must release its nodes anyway.
 fn competing_peers<'a>(lws: &'a Lws, cache: &'a Cache) -> Vec<&'a Lws> {
     let mut peers = capacity::competing_peers(lws, cache);
     peers.retain(|peer| !has_unusable_role(peer, cache));
@@ -467,8 +472,9 @@ fn lacks_nodes(lws: &Lws, cache: &Cache) -> bool {
 /// Returns the last time at which a pod of the group was created, bound or found unschedulable.
 /// Returns `None` if the group is terminating, or the scheduler has yet to try its pods.
 fn last_progress(lws: &Lws, group: &Members) -> Option<Timestamp> {
-    // Return a time for a group that has exceeded `maxGroupRestarts`, so that the wait for it times
-    // out. Otherwise, its surge group would stay until the user acts.
+    // A group that has exceeded `maxGroupRestarts` never starts again, so return a time that lets
+    // its start time out. Otherwise, the surge group that stands in for it would stay until the
+    // user acts.
     // Test: `scheduled_ordinal_surge_group_stays_until_the_evicted_index_is_available_or_late`.
     if group.placement(lws).is_in_transit() && !group.leader.is_exhausted() {
         return None;
@@ -495,8 +501,8 @@ fn is_rolling(
             && peer.meta.label(ds_label::REVISION) != revision
             && !has_unusable_role(peer, cache)
     };
-    // `UpdateInProgress` stays true while lws has restored the old (stable) template. No rollout
-    // runs then, so ignore the condition.
+    // Ignore `UpdateInProgress` if lws has restored the old template after a failed rollout. The
+    // condition stays true then, although no rollout runs.
     let is_updating = find_true(&lws.status.conditions, UPDATE_IN_PROGRESS).is_some()
         && !stable.is_some_and(|it| it.is_in_use);
     workload.and_then(state::rollout_baseline).is_some()

@@ -15,12 +15,12 @@ use crate::model::{Lws, Node};
 /// The weight of the affinity term that excludes all avoided nodes. Kubernetes accepts no higher
 /// weight.
 const AVOIDED_NODE_WEIGHT: i64 = 100;
-/// The weights of further affinity terms, each of which excludes fewer nodes: only those with the
-/// most failures. kube-scheduler scales the best score among the feasible nodes to 100, so even a
-/// small weight outweighs a cached image.
+/// The weights of the affinity terms that rank the avoided nodes among themselves. Each term
+/// excludes a smaller set of the nodes with the most failures. Small weights suffice, because
+/// kube-scheduler scales the best score among the feasible nodes to 100.
 const WORSE_WEIGHTS: [i64; 3] = [20, 4, 1];
-/// The largest factor by which the weights are multiplied. It raises the first of [`WORSE_WEIGHTS`]
-/// to the maximum of 100.
+/// The largest factor by which lws multiplies its affinity weights. A larger one would raise the
+/// first of [`WORSE_WEIGHTS`] above Kubernetes' limit of 100.
 const MAX_EMPHASIS: i64 = 5;
 
 /// The existing nodes that a new pod avoids under `capacityPolicy.avoidNodes`.
@@ -73,8 +73,9 @@ impl AvoidedNodes {
     }
 }
 
-/// Returns whether a group of `lws` could get stuck in a topology domain that is too small. Either
-/// that has just happened, or lws could not recreate the group in another domain.
+/// Returns whether a group of `lws` could get stuck in a topology domain with too few nodes. That
+/// is a risk if a group has just had to leave such a domain, or if lws could not move it out of
+/// one.
 fn risks_a_small_rack(lws: &Lws) -> bool {
     let reclaims = lws.status.reclaims.as_ref();
     reclaims.is_some_and(|it| !it.avoided_domains.is_empty())
@@ -82,9 +83,9 @@ fn risks_a_small_rack(lws: &Lws) -> bool {
         || (lws.spec.group_topology().is_some() && lws.spec.scheduling_deadline().is_none())
 }
 
-/// Returns the factor for the weights of lws's affinity terms, so that they outweigh the pod's
-/// `own` terms. They must weigh more than twice as much, because kube-scheduler gives a cached
-/// image half the score of the best node preference.
+/// Returns the factor by which to multiply the weights of lws's affinity terms. They must weigh
+/// over twice as much as the pod's `own` terms. Otherwise, kube-scheduler's bonus for a cached
+/// image could still attract the pod to a faulty node.
 // Test: `terms_against_avoided_nodes_outweigh_heavy_own_terms`.
 fn emphasis(own: &[Value]) -> i64 {
     let sum: i64 = own.iter().map(weight).sum();

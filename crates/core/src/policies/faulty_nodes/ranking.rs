@@ -18,9 +18,9 @@ pub(crate) struct NodeRanking<'a>(Vec<(&'a str, FailureScore)>);
 /// The failures that count against a node. Scores are compared field by field, in this order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct FailureScore {
-    /// The failed starts since the last failure of a ready group. These rank first, because an
-    /// earlier outage of the model store can leave many failed starts on healthy nodes. Those must
-    /// not outweigh a node that has just broken.
+    /// The failed starts since a ready group last crashed or hung. They weigh most, so that a node
+    /// that has just broken ranks worst. Older failed starts may stem from an outage of the model
+    /// store.
     // Test: `failed_starts_of_an_earlier_incident_only_break_ties`.
     current_starts: Tally,
     failed_starts: Tally,
@@ -73,9 +73,9 @@ impl<'a> NodeRanking<'a> {
 
     pub(super) fn ranked(ranking: BTreeMap<&'a str, FailureScore>) -> Self {
         let mut ranking = Vec::from_iter(ranking);
-        // Stop using crashes to break ties once a node has failed starts. After one failed start,
-        // count only the crashes that began on the node, and after two, count none. Otherwise, with
-        // two faulty nodes, the group would alternate between the same two sets of nodes.
+        // The more failed starts a node has, the less its crashes count. After one failed start,
+        // only the crashes that began on the node count, and after two, none do. Otherwise, with
+        // two faulty nodes, the group would alternate between two placements that both fail.
         // Test: `nodes_with_the_most_failures_are_the_worst`.
         for (_, score) in &mut ranking {
             match score.failed_starts.failures {

@@ -35,12 +35,13 @@ impl Release {
     }
 }
 
-/// The properties of a set that decide how a release treats it.
+/// The properties of a set that decide what happens when an upstream release takes it over.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SetFacts {
     /// Whether the set or one of its roles has `groupIdentity: Hash`.
     pub has_hash_identity: bool,
-    /// A field in use that affects the pods, and that upstream v1.0.0 has but v0.x may lack.
+    /// The name of a field that the set uses, that affects its pods, and that upstream v1.0.0
+    /// supports but v0.x may not.
     pub recent_field: Option<&'static str>,
     /// Whether the set is a DisaggregatedSet whose current revision was created by lws or by
     /// upstream v1.0.0.
@@ -50,18 +51,20 @@ pub struct SetFacts {
     pub has_claim_templates: bool,
 }
 
-/// The effect of a release on the pods of a set.
+/// What happens to the pods of a set when an upstream release takes it over from lws.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReleaseEffect {
     Stays,
-    /// The release replaces the pods in a rollout.
+    /// The upstream release replaces the set's pods in a rollout.
     Rolls,
     /// The release replaces the pods in a rollout, and gives them new, empty
     /// PersistentVolumeClaims.
     RollsWithNewClaims,
-    /// The release may drop this field, and then restart or remove the pods.
+    /// The upstream release may not know the named field. It would then drop the field, and restart
+    /// or remove the pods.
     MayDrop(&'static str),
-    /// Hash identity is known to work only in a later patch release.
+    /// The set uses `groupIdentity: Hash`, which is known to work in upstream v0.11.1 but not in
+    /// v0.11.0.
     NeedsPatchRelease,
     /// The release does not support Hash identity. It creates a StatefulSet next to the Deployment,
     /// which duplicates the groups.
@@ -79,7 +82,8 @@ impl ReleaseEffect {
             _ => {}
         }
         outcomes.extend(set.recent_field.filter(|_| is_v0).map(Self::MayDrop));
-        // Upstream v0.x hashes fewer fields, so it computes a different hash for a recent revision.
+        // Upstream v0.x hashes fewer fields than lws and v1.0.0 do. It therefore sees a revision
+        // that they created as a template change, and starts a rollout.
         let is_renamed = set.is_renamed || (set.has_recent_revision && is_v0);
         match (is_renamed, set.has_claim_templates) {
             (true, true) => outcomes.push(Self::RollsWithNewClaims),

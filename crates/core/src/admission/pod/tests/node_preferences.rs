@@ -78,8 +78,8 @@ fn terms_against_avoided_nodes_outweigh_heavy_own_terms() {
 
 #[test]
 fn worst_avoided_nodes_get_at_most_three_further_terms() {
-    // Each letter is a node, and spaces separate the tiers of nodes, worst first. An expected term is
-    // `<weight>:<nodes that it avoids>`.
+    // Each letter is a node, and spaces separate the tiers of nodes, worst first. An expected term
+    // is `<weight>:<nodes that it avoids>`.
     for (tiers, expected) in [
         ("ab", "100:ab"),
         ("a bc", "100:abc 20:a"),

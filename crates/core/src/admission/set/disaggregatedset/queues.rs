@@ -24,12 +24,12 @@ pub(super) fn check(
     }
 }
 
-/// Warns if the DisaggregatedSet has a Kueue label although Kueue does not manage it, so that its
-/// pods would run without quota.
+/// Warns if the DisaggregatedSet has a Kueue label although Kueue does not manage it. Its pods
+/// would run without quota.
 ///
-/// lws does not copy the labels to the child LeaderWorkerSets. Kueue would then change their pod
-/// templates, which restarts running pods. Also, Kueue's DisaggregatedSet integration expects the
-/// labels only on the DisaggregatedSet.
+/// lws does not copy the label to the child LeaderWorkerSets, because Kueue would then change their
+/// pod templates and restart running pods. Also, Kueue's DisaggregatedSet integration expects the
+/// label only on the DisaggregatedSet.
 fn warn_of_ignored_kueue_labels(ds: &Value, errors: &mut ErrorList) {
     let metadata: SubmittedMetadata = decode_stored(ds, "metadata").unwrap_or_default();
     for key in KUEUE_LABELS {

@@ -38,8 +38,8 @@ pub(super) fn check(
         if has_scaler(spec, name) {
             check_unambiguous(&view.path, &previous, had_scaler, errors);
         }
-        // Warn if role names are swapped or shifted. An autoscaled replica count stays with the
-        // name, not with the containers.
+        // Warn if this role takes over the containers of an autoscaled role, as when two roles swap
+        // names. The autoscaled replica count stays with the name.
         for (other, content) in &before {
             if had_scaler(other)
                 && after.get(name) == Some(content)
@@ -55,8 +55,9 @@ pub(super) fn check(
     }
 }
 
-/// Warns if a rollout removes and adds different numbers of roles or sub-roles. The rollout pairs
-/// each removed name with an added one, and does not protect the availability of the unpaired rest.
+/// Warns if a rollout removes and adds different numbers of roles or sub-roles. The rollout treats
+/// each added role as the replacement of one removed role, so the roles left over can lose
+/// availability.
 fn warn_of_split_or_merge(
     spec: &DisaggregatedSetSpec,
     old: &DisaggregatedSetSpec,
@@ -107,8 +108,8 @@ fn check_sub_roles(view: &RoleView<'_>, old: &Role, errors: &mut ErrorList) {
     }
 }
 
-/// Denies a renamed, autoscaled role or sub-role if it could inherit the replica count of several
-/// removed ones.
+/// Denies a new autoscaled role or sub-role if it could be a rename of several autoscaled
+/// `previous` ones. It would be unclear which replica count it inherits.
 fn check_unambiguous(
     path: &str,
     previous: &[&str],

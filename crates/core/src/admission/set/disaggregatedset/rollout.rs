@@ -18,8 +18,9 @@ pub(super) fn check(view: &RoleView<'_>, is_changed: bool, errors: &mut ErrorLis
     } else {
         Some(view.replicas())
     };
-    // Validate a role without replicas only when it changes. The upstream Go controller accepts
-    // invalid limits in such a role, so they may already be stored.
+    // If the role is autoscaled or has 0 replicas, validate its limits only when the role changes.
+    // The upstream Go controller accepts invalid limits in such a role, and a stored set must stay
+    // editable.
     if is_changed || replicas.is_some_and(|replicas| replicas != 0) {
         let path = view.field_path(CONFIGURATION_PATH);
         check_limits(&path, &unavailable, &surge, replicas, errors);

@@ -10,7 +10,7 @@ use crate::admission::set::lws::unready_groups;
 use crate::model::ErrorList;
 use crate::model::json::{list_at, raw};
 
-/// Warns of added annotations that only a LeaderWorkerSet acts on.
+/// Warns if a DisaggregatedSet gains an annotation that works only on a LeaderWorkerSet or a role.
 pub(super) fn check_annotations(new: &Value, old: Option<&Value>, errors: &mut ErrorList) {
     for key in [
         annotation::EXCLUSIVE_TOPOLOGY,

@@ -13,7 +13,7 @@ pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
     if let Some(avoid_nodes) = &policy.avoid_nodes {
         errors.check_bounds(&format!("{PATH}.avoidNodes"), avoid_nodes);
     }
-    // Warn only if the user set the deadline, not if it has its default.
+    // Warn only if the user set `schedulingDeadlineSeconds` explicitly.
     if policy.scheduling_deadline_seconds > Some(0) {
         warn_if_never_partially_scheduled(lws, errors);
     }

@@ -19,7 +19,7 @@ pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
     };
     let recreates_groups = lws.template().recreates_groups();
     // Do not warn of `Ignore` rules. They have an effect even with `restartPolicy: None`, because
-    // they also apply to the group's readiness.
+    // they also affect whether a group counts as ready.
     let ignores = |rule: &FailureRule| rule.action == Some(FailureAction::Ignore);
     // Warn of fields that the user set and that have no effect with `restartPolicy: None`. Do not
     // deny them, because the `overrides` annotation of a DisaggregatedSet gives the same policy to
@@ -47,8 +47,8 @@ pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
     }
     let disruption = lws.spec.disruption_policy.as_ref();
     let gets_surge_group = disruption.is_some_and(|it| it.wait_for_replacement_seconds.is_some());
-    // Warn if an explicit `afterSeconds` would stop an Ordinal group that cannot be replaced. With
-    // the default, such a group keeps running.
+    // Warn if `nodeLost.afterSeconds` would stop an Ordinal group that cannot be replaced while its
+    // node is lost. If the field is unset, the group's other pods keep running.
     if let Some(node_lost) = &policy.node_lost
         && node_lost.after_seconds > Some(0)
         && node_lost.force_delete_after_seconds.is_none()

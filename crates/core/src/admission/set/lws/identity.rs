@@ -18,7 +18,8 @@ pub(in crate::admission) const REVISION_SUFFIX_LENGTH: usize = 11;
 /// The length of the dash and the 8 characters of the group key in the hostname of a Hash leader.
 const KEY_SUFFIX_LENGTH: usize = 9;
 
-/// Returns how many characters are appended to the name of a LeaderWorkerSet with Hash identity.
+/// Returns how many characters the generated hostnames and labels append to the name of a
+/// LeaderWorkerSet with `groupIdentity: Hash`.
 pub(in crate::admission) fn hash_suffix_length(size: i32) -> usize {
     match size {
         1 => KEY_SUFFIX_LENGTH,

@@ -13,9 +13,9 @@ pub(super) fn check_identity(lws: &LwsView<'_>, errors: &mut ErrorList) {
     }
 }
 
-/// Warns if a LeaderWorkerSet under Kueue rolls out with surge groups only (`maxUnavailable: 0`).
-/// Roles of a DisaggregatedSet are not affected, because their new groups are in a separate
-/// LeaderWorkerSet.
+/// Warns if a LeaderWorkerSet under Kueue has `maxUnavailable: 0`. Its rollout would stall, because
+/// Kueue stops the `maxSurge` groups too early. DisaggregatedSet roles are not affected, because
+/// their new groups are in a separate LeaderWorkerSet.
 pub(super) fn check_surge(lws: &LwsView<'_>, errors: &mut ErrorList) {
     // Assume at least one group, because a set with 0 replicas can be scaled up later.
     let groups = u32::try_from(lws.spec.replicas()).unwrap_or(0).max(1);

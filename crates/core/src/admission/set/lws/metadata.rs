@@ -127,8 +127,9 @@ fn check_owners(metadata: &SubmittedMetadata, errors: &mut ErrorList) {
     }
 }
 
-/// Denies a name that is too long even for the pods of group 0. A name that exceeds the limit by at
-/// most [`SHORT_HASH_MARGIN`] characters can work, so it only gets a warning.
+/// Denies a name so long that even group 0 could not create its pods. Allows [`SHORT_HASH_MARGIN`]
+/// more characters with only a warning, because the revision hash appended to the name can be
+/// shorter than its maximum.
 pub(super) fn check_name_length(lws: &LwsView<'_>, errors: &mut ErrorList) {
     let (name, max) = (&lws.metadata.name, max_name_length(lws, 0));
     if !lws.is_hash() && name.len() > max + SHORT_HASH_MARGIN && is_dns1035_label(name) {

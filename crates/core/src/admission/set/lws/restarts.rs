@@ -23,8 +23,8 @@ pub(super) fn check(template: &LeaderWorkerTemplate, errors: &mut ErrorList) {
     errors.check_bounds(&path, backoff);
     let (base_path, base) = (format!("{path}.baseSeconds"), backoff.base_seconds());
     let (cap_path, cap) = (format!("{path}.capSeconds"), backoff.cap_seconds());
-    // Report the error at the field that the user set. Defaulting has already run, so that is
-    // `capSeconds` if `baseSeconds` has its default value.
+    // If `baseSeconds` exceeds `capSeconds`, report the error at the field that the user set. If
+    // `baseSeconds` has its default value, assume that the user set `capSeconds`.
     if base > cap && base == RestartBackoff::default().base_seconds() {
         errors.invalid(cap_path, cap, messages::RESTART_BACKOFF_ORDER);
     } else if base > cap {

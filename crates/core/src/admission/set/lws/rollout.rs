@@ -38,9 +38,9 @@ pub(super) fn check(
         errors,
     );
     warn_of_short_progress_deadline("spec", new, new.progress_deadline_seconds, errors);
-    // Deny limits that are both 0 only if the update changes them or `replicas`. The scale
-    // subresource bypasses this webhook and can make a percentage round down to 0, which must not
-    // block updates of other fields.
+    // If `maxUnavailable` and `maxSurge` are both 0, deny only an update that changes them or
+    // `replicas`. The scale subresource bypasses this webhook and can make a percentage round down
+    // to 0. Updates of other fields must still work then.
     let inputs = |spec: &LeaderWorkerSetSpec| {
         let limits = [spec.max_unavailable(), spec.max_surge()];
         (
@@ -76,8 +76,8 @@ pub(in crate::admission) fn warn_of_short_progress_deadline(
     }
 }
 
-/// Validates the progress deadline and the bounds of the `spec` at `path`. `replicas` is checked
-/// separately, because some roles do not use it.
+/// Validates `progressDeadlineSeconds` and the numeric ranges of the fields of `spec`. Skips
+/// `replicas`, because some DisaggregatedSet roles do not use that field.
 pub(in crate::admission) fn check_timing(
     path: &str,
     spec: &impl Validate,

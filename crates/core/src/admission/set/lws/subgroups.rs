@@ -42,7 +42,8 @@ fn check_size(policy: &SubGroupPolicy, group_size: i64, errors: &mut ErrorList) 
     }
 }
 
-/// Denies adding, removing or resizing subgroups. A policy stored without a size may receive one.
+/// Denies adding, removing or resizing subgroups. If the stored policy has no `subGroupSize`, an
+/// update may set it.
 pub(super) fn check_update(
     new: &LeaderWorkerTemplate,
     old: &LeaderWorkerTemplate,

@@ -1,7 +1,8 @@
 //! Warns if a startup deadline or a `disruptionPolicy` is added while groups are not ready.
 //!
-//! A leader can answer requests although a worker never passes its readiness probe. The new policy
-//! would recreate that group, or keep traffic from its next leader.
+//! Such a group may still serve: its leader can answer requests although a worker never passes its
+//! readiness probe. A startup deadline would recreate that group. With a `disruptionPolicy`, the
+//! group would get no traffic once its leader is recreated.
 
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use serde_json::Value;

@@ -109,8 +109,9 @@ fn check_subgroups(lws: &LwsView<'_>, errors: &mut ErrorList) {
     if !worker || size < 2 || policy.policy_type() == SubGroupPolicyType::LeaderExcluded {
         return;
     }
-    // Warn if the leader changes the number of TPU hosts in the first subgroup. The hosts of a TPU
-    // slice are wired together, so their number must match the hardware.
+    // Warn if the first subgroup does not have exactly `subGroupSize` TPU hosts, which depends on
+    // whether the leader requests TPUs. The hosts of a TPU slice are wired together, so their
+    // number must match the hardware.
     let hosts = match (leader, lws.spec.size() % size == 0) {
         (true, false) => size.saturating_add(1),
         (false, true) => size - 1,

@@ -1,13 +1,13 @@
 //! Applies the overrides of `groupIdentity` and `podTerminationPolicy`, which take effect only when
 //! a set or role is created.
 //!
-//! Updates keep the stored value, because it is immutable in a LeaderWorkerSet, and a change would
-//! replace the groups of a role. The value must stay even after the override is changed or removed.
-//! Otherwise, a platform that sends the default in every update would always be denied. An
-//! annotation of the set, the *record*, therefore stores the value to keep.
+//! Updates keep the stored value: it is immutable in a LeaderWorkerSet, and changing it in a role
+//! would replace the role's groups. An annotation of the set, the *record*, remembers the value
+//! even after the override is removed. Otherwise, a platform that sends the default value in every
+//! update would always be denied.
 //!
-//! An existing role can change the value in its own spec. If an override has the same value, the
-//! record lists that role as exempt, so that its spec can change the value back.
+//! If a role got its value from its own spec, the record lists the role as exempt, and updates may
+//! change that value.
 
 use std::collections::BTreeSet;
 
@@ -19,17 +19,18 @@ use crate::admission::object::stored_role;
 use crate::model::json::raw;
 use crate::model::state::Annotated as _;
 
-/// The prefix of a role name in the [record annotation](Field::record). The entry means that the
-/// role's own spec chose the value, so the role may change it again.
+/// Marks a role in the [record annotation](Field::record), as in `spec:prefill`. The role got the
+/// field's value from its own spec rather than from an override, so updates may change that value.
 const BY_SPEC: &str = "spec:";
 
-/// A spec field with two possible values, which an override sets only at creation.
+/// A spec field with two possible values. The `overrides` annotation can set the field only when a
+/// set or role is created.
 struct Field {
     name: &'static str,
     default: &'static str,
     other: &'static str,
-    /// The annotation that records the value to keep after the override is gone. It lists both
-    /// values if the roles differ.
+    /// The annotation that remembers the field's value, so that updates keep that value after the
+    /// override is removed. It lists both values if the roles differ.
     record: &'static str,
 }
 
@@ -60,8 +61,7 @@ pub(super) fn take_fields(overrides: &mut Map<String, Value>) -> Value {
 /// Sets `groupIdentity` and `podTerminationPolicy` in a LeaderWorkerSet, or in each role. Returns a
 /// warning for each field that keeps its stored value although the request asks for another.
 ///
-/// `chosen` has the new overrides. `previous` has those of the `stored` set, which is null on
-/// create.
+/// `chosen` and `previous` are the new and the stored overrides. `stored` is null on create.
 pub(super) fn apply(
     set: &mut Value,
     stored: &Value,
@@ -137,8 +137,8 @@ impl Field {
         })
     }
 
-    /// Writes the record annotation, with the `values` to keep and the `exemptions` of roles. If
-    /// `values` is empty, the values already in the annotation stay.
+    /// Writes the annotation that records which `values` of this field updates must keep, and which
+    /// roles are exempt from that. If `values` is empty, the values already in the annotation stay.
     fn write_record(&self, set: &mut Value, values: &BTreeSet<&str>, exemptions: &[String]) {
         let record = self.record;
         let sent = set.get_annotation(record).unwrap_or_default();
@@ -157,8 +157,8 @@ impl Field {
         }
     }
 
-    /// Returns the values that an override may have chosen, now or earlier. An update cannot change
-    /// a field that has one of these values stored.
+    /// Returns the values that the current or an earlier `overrides` annotation gave this field. If
+    /// the stored field has one of these values, updates cannot change it.
     fn pinned_values(
         &self,
         set: &Value,

@@ -13,8 +13,9 @@ use crate::model::{ErrorList, FieldError, FieldErrorType, Kind};
 
 /// The maximum size of the annotation. The recommended value needs about 250 bytes.
 const MAX_BYTES: usize = 16 << 10;
-/// The fields that can be overridden in addition to the [`EXTENSIONS`]. A field must not be listed
-/// if it changes a running pod, or lets its writer run more pods than a rollout does.
+/// The fields that the `overrides` annotation can set, besides the [`EXTENSIONS`]. Never list a
+/// field that changes a running pod, or that would let the annotation's author run more pods than a
+/// rollout does.
 const OTHER_FIELDS: [&str; 8] = [
     "groupIdentity",
     "leaderWorkerTemplate.maxGroupRestarts",
@@ -97,8 +98,8 @@ pub(super) struct Overrides {
     pub of_set: Value,
     /// The merge patch for the spec of each role. It is empty for a LeaderWorkerSet.
     pub of_roles: Value,
-    /// The fields that apply only when a set or role is created (see [`creation`]). Neither merge
-    /// patch has them.
+    /// The overrides that apply only when a set or role is created (see [`creation`]). They are not
+    /// part of `of_set` or `of_roles`.
     pub at_creation: Value,
 }
 

@@ -1,8 +1,8 @@
 //! Resets the spec fields that an update removes from the `overrides` annotation.
 //!
-//! Admission put these fields into the spec, so a patch, an apply or a read-modify-write leaves
-//! them there. The value from before the override is not stored. A field therefore returns to its
-//! default, unless the client sends a value of its own.
+//! Admission merged these fields into the spec, so they would otherwise stay there. Their earlier
+//! values are not stored, so each field returns to its default, unless the client sends its own
+//! value.
 
 use lws_api::leaderworkerset::{LeaderWorkerSetSpec, RestartBackoff};
 use lws_api::names::annotation::{LAST_APPLIED, OVERRIDES};
@@ -95,8 +95,8 @@ fn reset_spec(owner: &mut Value, previous: &Value, new: &Value, applied: &Value)
     removed
 }
 
-/// Adds the defaults of `restartBackoff` to the `overrides`, so that they are removed together with
-/// the override. Left in the spec, these defaults would keep the backoff enabled.
+/// Adds the default values of `restartBackoff` to the `overrides`, so that removing that override
+/// also removes them from the spec. Otherwise, they would keep the backoff enabled.
 fn with_defaults(overrides: &Value) -> Value {
     let mut overrides = overrides.clone();
     if let Some(backoff) = overrides.pointer_mut("/leaderWorkerTemplate/restartBackoff") {
@@ -124,7 +124,8 @@ fn remove_values(sent: &mut Value, previous: &Value, new: &Value, applied: &Valu
         let (new, applied) = (new.get(name), applied_field(applied, name));
         let nested = remove_values(field, value, new.unwrap_or(&Value::Null), applied);
         let is_left_over = field == value && !value.is_object() || *field == json!({});
-        // In the `FieldsV1` format, an object stands for any value that the client applied.
+        // If `applied` is in the `FieldsV1` format, it has no values: an object there means that
+        // the client set the field.
         let is_applied = applied.is_object() || applied == field;
         if is_left_over && new.is_none() && !is_applied {
             fields.remove(name);

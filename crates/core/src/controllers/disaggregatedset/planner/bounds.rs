@@ -10,7 +10,7 @@ use super::state::SliceRollout;
 /// A rollout limit that a step may exceed, and by how much.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Relax {
-    /// A role may scale down one group further than the proportion between roles allows.
+    /// One role may lose one more old group than it could if all roles shrank in proportion.
     WindowByOne,
     /// The roles need not progress in proportion.
     Window,
@@ -18,15 +18,15 @@ pub(super) enum Relax {
     CeilingByOne,
     /// The new revision may shrink one role to free capacity for another role.
     TargetSize,
-    /// The minimum availability of a growing role is based on its old size, as in a
-    /// LeaderWorkerSet.
+    /// A role that is being scaled up computes its minimum of ready groups from its old size, not
+    /// its new size.
     FloorToOldSize,
     /// A role may exceed `maxUnavailable` by one group if it is unschedulable and above `maxSurge`.
     UnschedulableFloorsByOne,
     /// Every role may exceed `maxUnavailable` by one group.
     AllFloorsByOne,
-    /// The old revision may stop serving, if the roles' `maxUnavailable` allows that on a full
-    /// cluster.
+    /// The old revision may stop serving to free capacity, if `maxUnavailable` lets a role lose all
+    /// its groups.
     Outage,
     /// Old roles that [cannot serve](RoleBounds::cannot_serve) may be scaled to 0, with their
     /// sub-roles.
@@ -41,11 +41,11 @@ pub(super) struct Bounds {
     /// Whether the user has rolled back from the revision that this step scales down.
     pub was_rolled_back: bool,
     pub rows: Vec<RoleBounds>,
-    /// Whether the old revision may stop serving by losing all groups of one role. Each role still
-    /// keeps its own minimum of ready groups.
+    /// Whether the step may remove all old groups of one role, which stops the old revision from
+    /// serving. Each role's `maxUnavailable` still applies to its ready groups.
     pub allows_outage: bool,
-    /// The number of unschedulable roles that [other roles must leave capacity
-    /// for](RoleBounds::needs_capacity_from_other_roles).
+    /// The number of roles whose unschedulable new pods [limit the growth of the other
+    /// roles](RoleBounds::needs_capacity_from_other_roles).
     pub roles_needing_capacity: usize,
     /// Whether a scale-up during the rollout applies at once or at the rollout's pace.
     pub scale_up_policy: ScaleUpPolicy,
@@ -99,9 +99,9 @@ impl Bounds {
         bounds
     }
 
-    /// Lowers the `floor` (minimum ready groups) of each growing role to its old size minus
-    /// `maxUnavailable`. Subtracts at most 1, because a percentage was resolved against the larger,
-    /// new size.
+    /// Lowers the `floor` (minimum ready groups) of each growing role to its old size minus 1, or
+    /// to its old size if `maxUnavailable` is 0. The full `maxUnavailable` could be too much,
+    /// because a percentage refers to the larger, new size.
     // Test: `only_old_group_is_retired_for_several_smaller_ones_if_the_limits_allow_it`.
     fn base_floors_on_old_size(&mut self) {
         for row in &mut self.rows {

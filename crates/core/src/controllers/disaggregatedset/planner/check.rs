@@ -17,7 +17,7 @@ pub enum Violation {
     /// No replica count changes.
     #[error("the step changes nothing")]
     Empty,
-    /// A count is missing, an old revision grows, or the new revision shrinks too far.
+    /// The step omits a role's count, grows an old revision, or shrinks the new revision too far.
     #[error("a replica count changes in the wrong direction")]
     Direction,
     /// A role grows above `replicas + maxSurge`.

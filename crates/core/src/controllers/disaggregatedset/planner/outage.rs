@@ -10,21 +10,23 @@ use super::rename::Renames;
 use super::role_bounds::RoleBounds;
 use super::state::SliceRollout;
 
-/// When a rollout may make an old revision stop serving, from the strictest case to the loosest.
+/// The condition under which a rollout may stop an old revision from serving, strictest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Outage {
-    /// No outage is allowed: every role must keep a group, or some role has `maxUnavailable: 0`.
+    /// The old revision must keep serving, because no role may lose all its groups or some role has
+    /// `maxUnavailable: 0`.
     Never,
-    /// An outage is allowed only if the new groups lack capacity. `maxUnavailable` covers all
-    /// groups of some roles, but not of others.
+    /// The old revision may stop serving only if the new groups lack capacity. This applies if
+    /// `maxUnavailable` covers all groups of some roles, but not of others.
     WithoutCapacity,
-    /// An outage is allowed immediately: `maxUnavailable` covers all groups of every role, or the
-    /// revision is already down.
+    /// The old revision may stop serving immediately, because it is already down or
+    /// `maxUnavailable` covers all groups of every role.
     AtOnce,
 }
 
 impl Outage {
-    /// Returns when all old revisions of a slice may stop serving.
+    /// Returns the condition under which the rollout may stop all old revisions of a slice from
+    /// serving.
     pub fn of_slice(rollout: &SliceRollout) -> Self {
         let rollout = Renames::find(rollout).with_new_names(rollout);
         rollout
@@ -35,7 +37,8 @@ impl Outage {
             .unwrap_or(Self::Never)
     }
 
-    /// Returns when the old revision that is being scaled down may stop serving.
+    /// Returns the condition under which the old revision that is being scaled down may stop
+    /// serving.
     pub(super) fn of_retiring(rollout: &SliceRollout, rows: &[RoleBounds]) -> Self {
         // Treat the revision as permanently down only if a role has 0 replicas, because an unready
         // group may recover.
@@ -81,11 +84,11 @@ fn has_failed(rollout: &SliceRollout, row: &RoleBounds) -> bool {
         && !rollout.has_newly_unready_group
 }
 
-/// Checks whether the old revision may stop serving, given that the new revision lacks capacity and
-/// waiting cannot help.
+/// Checks whether the old revision may stop serving to free capacity. Assumes that the new revision
+/// lacks capacity, and that waiting would free none.
 pub(super) fn without_capacity(rollout: &SliceRollout, rows: &[RoleBounds]) -> bool {
-    // A role that grows from one group may lose that group only if its own new pods are
-    // unschedulable.
+    // A role that is being scaled up from a single group may lose that old group only if the role's
+    // own new pods are unschedulable.
     let needs_stop = |row: &RoleBounds| {
         row.role.may_lose_all_groups() || (may_stop(row) && row.role.is_unschedulable)
     };
@@ -98,7 +101,7 @@ pub(super) fn without_capacity(rollout: &SliceRollout, rows: &[RoleBounds]) -> b
 }
 
 /// Checks whether some old roles have failed, and every other role has a ready new group. Deleting
-/// the failed groups then frees the capacity that ends the outage.
+/// the failed groups then frees the capacity that the new revision needs to serve.
 // Test: `failed_role_is_replaced_once_the_target_lacks_nothing_else`.
 fn lacks_only_failed_roles(rollout: &SliceRollout, rows: &[RoleBounds]) -> bool {
     let mut required = rows.iter().filter(|row| row.role.desired > 0);

@@ -63,11 +63,11 @@ impl Renames {
     }
 }
 
-/// Pairs the removed roles of an old revision with the added roles, largest first. Unpaired roles
-/// are plain removals or additions.
+/// Guesses which roles were renamed, because the spec does not say. Sorts the removed and the added
+/// roles by size, largest first, and pairs them in that order.
 ///
-/// The spec does not say which role replaces which. If only names change, this order pairs roles
-/// with the same size and `maxUnavailable`.
+/// If only names change, each pair has the same size and `maxUnavailable`. Unpaired roles are plain
+/// removals or additions.
 // Tests: `renaming_all_roles_takes_the_steps_of_a_template_change`,
 // `role_that_is_split_keeps_the_floor_of_the_largest_new_role`.
 fn pairs(roles: &[RoleState], revision: &[ReplicaCounts]) -> Vec<(usize, usize)> {

@@ -44,8 +44,8 @@ pub(super) fn lowest_safe(bounds: &Bounds) -> Vec<u64> {
         }
         required_serving(row).saturating_sub(row.serving_elsewhere())
     };
-    // If any role still needs this revision to serve, every role must keep a ready group in it,
-    // because a request needs all roles.
+    // A request needs all roles of one revision. So if any role needs its old groups to meet
+    // `maxUnavailable`, every role keeps a ready old group.
     // Test: `role_whose_new_groups_meet_its_floor_keeps_a_ready_old_group_for_the_other_role`.
     let must_serve = bounds.rows.iter().any(|row| needed_serving(row) > 0);
     let lowest = |row: &RoleBounds| {
@@ -63,16 +63,16 @@ pub(super) fn lowest_safe(bounds: &Bounds) -> Vec<u64> {
 }
 
 /// Returns how many serving groups a role must keep over all revisions: normally
-/// `replicas - maxUnavailable`. If fewer serve now, that number is enough, so that a rollout can
+/// `replicas - maxUnavailable`. If fewer serve now, returns their number, or a rollout could never
 /// replace a failed revision.
 // Test: `unready_groups_can_be_retired`.
 fn required_serving(row: &RoleBounds) -> u64 {
     row.floor.min(row.total_serving)
 }
 
-/// Returns how many ready groups a role must keep, counting revisions that cannot serve because
-/// another role is down. Those groups take minutes to start, and serve again once that role
-/// recovers.
+/// Returns how many ready groups a role must keep over all revisions. Ready groups are protected
+/// even while another role of their revision is down: they serve again once that role recovers, and
+/// take minutes to replace.
 // Test: `ready_old_groups_count_even_if_another_role_of_their_revision_has_no_groups`.
 fn required_ready(row: &RoleBounds) -> u64 {
     row.floor.min(row.total_ready)
@@ -110,8 +110,8 @@ fn min_replicas(retiring: ReplicaCounts, ready: u64, needed: u64) -> u64 {
 
 /// Checks whether unready old groups may be removed although their role has too few ready groups.
 ///
-/// By default they are kept, because they may recover, and old revisions do not grow again unless
-/// the rollout is stopped. Otherwise a stalled rollout would lose a group with every crash.
+/// By default they are kept, because they may recover, whereas a rollout does not recreate a
+/// removed old group. A stalled rollout would otherwise lose a group with every crash.
 // Tests: `unready_old_groups_are_kept_while_new_groups_are_unavailable`,
 // `unready_old_groups_are_retired_for_a_target_that_has_been_available`.
 fn may_retire_unready(rollout: &SliceRollout, bounds: &Bounds) -> bool {
@@ -131,7 +131,8 @@ fn may_retire_unready(rollout: &SliceRollout, bounds: &Bounds) -> bool {
 /// in any of these cases:
 ///
 /// - The restored revision serves.
-/// - The restored revision is unschedulable, and no old role has only just become unready.
+/// - The restored revision is unschedulable, and the replaced one has no role that just became
+///   unready and may recover.
 /// - The restored revision is the only one with a ready group.
 // Tests: `pending_rollback_waits_for_a_role_that_has_just_become_unready`,
 // `rollback_retires_a_failed_revision_while_a_restored_role_is_unready`.
@@ -145,8 +146,8 @@ fn may_retire_unready_in_rollback(rollout: &SliceRollout) -> bool {
 /// Checks whether the rollout must delay its first step, because an old role has just become
 /// unready and may recover.
 ///
-/// The new revision must not grow during the delay either. Once new groups are starting, [unready
-/// old groups are kept](may_retire_unready), and would never free their capacity.
+/// The delay also applies to creating new groups. While those start, [unready old groups are
+/// kept](may_retire_unready), so on a full cluster the new groups would stay Pending forever.
 // Test: `first_step_waits_for_a_role_that_has_just_become_unready`.
 pub(super) fn awaits_recovery(rollout: &SliceRollout) -> bool {
     if !rollout.has_newly_unready_group || rollout.target_serves() {
@@ -228,9 +229,9 @@ fn keep_complete(bounds: &Bounds, counts: &mut [u64]) {
 }
 
 /// Checks that scaling the old revision down to `counts` respects each role's `maxUnavailable`. A
-/// role that already exceeds it must not lose more ready groups.
+/// role that already has too few ready groups must not lose any.
 ///
-/// Groups that an earlier scale-down is still removing do not count as remaining.
+/// Groups that are already being removed do not count as ready.
 // Tests: `terminating_groups_do_not_justify_a_retirement`,
 // `uncommitted_target_groups_do_not_justify_a_retirement`.
 pub(super) fn is_safe(bounds: &Bounds, counts: &[u64]) -> bool {

@@ -22,13 +22,16 @@ pub(super) struct RoleBounds {
 
     /// The role's groups in the retiring revision: the old revision that this step scales down.
     pub retiring: ReplicaCounts,
-    /// The role's full size in the retiring revision, before it was scaled down.
+    /// The role's size in the revision that this step scales down, before the rollout shrank it.
     pub baseline: u64,
-    /// Serving groups of the retiring revision that are not about to be removed.
+    /// Serving groups of the revision that this step scales down. Excludes groups that are about to
+    /// be removed.
     pub retiring_serving: u64,
-    /// Ready groups of the other old revisions that are not about to be removed.
+    /// Ready groups of the old revisions that this step does not scale down. Excludes groups that
+    /// are about to be removed.
     pub other_old_committed: u64,
-    /// Serving groups of the other old revisions that are not about to be removed.
+    /// Serving groups of the old revisions that this step does not scale down. Excludes groups that
+    /// are about to be removed.
     pub other_old_serving: u64,
     /// The role's groups in the new revision.
     pub target: ReplicaCounts,
@@ -37,11 +40,12 @@ pub(super) struct RoleBounds {
 
     /// Replicas of all old revisions.
     pub old_replicas: u64,
-    /// The role's largest full size among the old revisions that still have replicas.
+    /// The role's size before the rollout shrank it. Uses the largest among the old revisions that
+    /// still have replicas.
     pub old_size: u64,
     /// Ready groups of all revisions, including those about to be removed.
     pub total_ready: u64,
-    /// Unready groups with a Ready leader in the other old revisions.
+    /// Unready groups with a Ready leader, in the old revisions that this step does not scale down.
     pub other_old_leader_only_ready: u64,
     /// Serving groups of all revisions, including those about to be removed.
     pub total_serving: u64,
@@ -86,8 +90,8 @@ impl RoleBounds {
         self.role.is_unschedulable && self.target.committed < self.freed().max(1)
     }
 
-    /// Returns how many new groups fit into the capacity that the role's removed old groups freed.
-    /// For an added role, returns its desired replicas.
+    /// Returns how many new groups can use the capacity of the role's already removed old groups.
+    /// For a role that the update adds, returns its desired replicas.
     pub fn freed(&self) -> u64 {
         if self.old_size == 0 {
             return self.role.desired;
@@ -101,8 +105,8 @@ impl RoleBounds {
         self.old_size.min(self.role.desired)
     }
 
-    /// Checks whether the role has no Ready leader in the old revision. Always true if that
-    /// revision was rolled back.
+    /// Checks whether the role counts as not serving in the old revision: it has no Ready leader
+    /// there, or the user rolled back from that revision.
     pub fn cannot_serve(&self, was_rolled_back: bool) -> bool {
         was_rolled_back || self.retiring.with_leader_only_ready().ready == 0
     }
@@ -124,8 +128,8 @@ fn target_rows(rollout: &SliceRollout) -> Vec<RoleBounds> {
     for (role, (serving, committed_serving)) in zip(&rollout.roles, serving) {
         let mut row = RoleBounds {
             role: *role,
-            // Use the desired size rather than the old one, so that old groups keep serving during
-            // a scale-up.
+            // Base the minimum of ready groups on the desired size, not the old size. During a
+            // scale-up, old groups then stay until enough new ones are ready.
             // Test: `scale_up_keeps_old_groups_until_the_floor_of_the_new_size_is_met`.
             floor: role.desired.saturating_sub(role.max_unavailable),
             target: role.target,

@@ -9,10 +9,10 @@ use super::role_bounds::RoleBounds;
 use super::state::SliceRollout;
 use super::{retire, scale_up};
 
-/// Returns the desired replicas of an externally scaled role under the `Deferred` policy.
+/// Returns the desired replicas of an autoscaled role under the `Deferred` scale-down policy.
 ///
-/// The autoscaler counts old and new groups together. So the new revision does not shrink until the
-/// role has no old replicas.
+/// While the role has old replicas, the new revision does not shrink, because the autoscaler's
+/// `desired` is based on old and new groups together.
 // Test: `only_the_immediate_policy_applies_a_scale_down_by_an_autoscaler`.
 pub fn deferred_replicas(desired: u64, target_replicas: u64, old_replicas: u64) -> u64 {
     if old_replicas > 0 {
@@ -63,7 +63,7 @@ pub(super) fn scaled_down(policy: ScaleDownPolicy, row: &RoleBounds) -> u64 {
 /// Returns the replicas to which a role of the new revision shrinks, to free capacity for another
 /// role's unschedulable pods.
 ///
-/// If the role's extra groups are only Pending, they stay: they occupy nothing, and a node
+/// The role does not shrink if it would lose only Pending groups. They occupy no node, and a node
 /// autoscaler should see them.
 // Test: `surge_group_releases_the_capacity_that_another_role_freed`.
 pub(super) fn withdrawn(bounds: &Bounds, row: &RoleBounds) -> u64 {
@@ -76,8 +76,8 @@ pub(super) fn withdrawn(bounds: &Bounds, row: &RoleBounds) -> u64 {
     }
 }
 
-/// Raises `goal` to the desired replicas, to keep starting groups that will be needed later. If no
-/// pod is bound to a node yet, keeps only one group.
+/// Raises the scale-down `goal` to the desired replicas, so that groups that are needed later keep
+/// their startup progress. If no new pod is bound to a node yet, raises it only to 1.
 // Test: `immediate_policy_retires_before_it_shrinks_the_target`.
 fn keep_started_groups(row: &RoleBounds, goal: u64) -> u64 {
     let desired = row.role.desired;

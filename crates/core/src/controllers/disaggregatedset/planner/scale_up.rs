@@ -43,23 +43,25 @@ pub(super) fn limits(bounds: &Bounds) -> Vec<u64> {
     bounds.rows.iter().map(limit).collect()
 }
 
-/// Returns how many new groups a role needs to replace the old revision that is being scaled down.
+/// Returns how many new groups a role needs in order to replace the old revision that is being
+/// scaled down.
 ///
-/// Unless the role is scaled to 0, the result is at least 1, because the new revision needs every
-/// role to serve.
+/// Unless the role is scaled to 0, the result is at least 1, because the new revision cannot serve
+/// without the role.
 // Test: `second_update_also_resizes_the_roles`.
 pub(super) fn needed_replicas(row: &RoleBounds) -> u64 {
     let desired = row.role.desired;
-    // Groups of the other old revisions keep serving for now, so they need no replacement yet.
+    // Subtract the serving groups of the old revisions that this step does not scale down, because
+    // they need no replacement yet.
     // Test: `target_grows_only_to_replace_the_retiring_revision`.
     let needed = desired.saturating_sub(row.other_old_serving);
     needed.max(desired.min(1)).max(row.target.replicas)
 }
 
-/// Returns the new replicas that `scaleUpDuringRollout: Immediate` gives a role at once: the
-/// desired replicas minus all old replicas. For example, 10 desired and 4 old give 6.
+/// Returns how many new groups `scaleUpDuringRollout: Immediate` gives a role at once: the desired
+/// replicas minus all old replicas. For example, 10 desired and 4 old give 6.
 ///
-/// Unready old groups count too, so that a failure alone adds no group.
+/// Unready old groups are subtracted too, or a crash would look like a scale-up.
 // Test: `unready_groups_of_all_old_revisions_count_towards_an_immediate_scale_up`.
 fn immediate_replicas(bounds: &Bounds, row: &RoleBounds) -> u64 {
     if bounds.scale_up_policy == ScaleUpPolicy::Deferred {
@@ -82,8 +84,9 @@ pub(super) fn growth_limit(bounds: &Bounds, row: &RoleBounds) -> Option<u64> {
     {
         return None;
     }
-    // With `maxUnavailable: 0`, a role needs one surge group to make progress. Allow it only once
-    // the new revision serves, because until then it could replace no old group.
+    // With `maxUnavailable: 0`, a role must start a surge group before it can remove an old one.
+    // Allow that group only once the new revision serves, because no old group can be removed
+    // before then.
     // Test: `role_that_may_lose_no_group_keeps_one_surge_group_while_the_target_serves`.
     let needed_surge = u64::from(row.role.max_unavailable == 0 && row.target_serving > 0);
     Some((row.freed() + needed_surge).max(1))

@@ -31,8 +31,8 @@ pub struct SliceRollout {
     /// How many old revisions the user has [rolled back](crate::model::was_rolled_back) from. They
     /// are the first entries of `old`.
     pub rolled_back: usize,
-    /// The index of an old revision whose capacity the new revision needs and may take. One of its
-    /// roles cannot serve, and has no Ready leader.
+    /// The index of an old revision that must free capacity for the new revision. One of its roles
+    /// is down and has no Ready leader.
     pub reclaimable: Option<usize>,
     /// Whether a new group is scheduled but not yet available, for example because it is loading
     /// its model.
@@ -147,10 +147,11 @@ pub struct RoleState {
     /// Whether a new group is partially scheduled, and so occupies capacity without being able to
     /// start.
     pub holds_unused_capacity: bool,
-    /// True if shrinking this role would not help any unschedulable role, because they use
+    /// Whether this role's capacity is useless to every unschedulable role, because they use
     /// different nodes and no quota is exceeded.
     pub is_in_other_pool: bool,
-    /// The role's groups in the new revision. Its full size is `desired`, not `target.initial`.
+    /// The role's groups in the new revision. Use `desired`, not `target.initial`, as their final
+    /// number.
     pub target: ReplicaCounts,
 }
 
@@ -160,8 +161,9 @@ impl RoleState {
         self.desired > 0 && self.desired <= self.max_unavailable
     }
 
-    /// Checks whether `maxUnavailable` lets the role lose all its old groups on a full cluster.
-    /// That includes a role that grows from a single group, unless `maxUnavailable` is 0.
+    /// Checks whether the role may lose all its old groups to free capacity. It may if
+    /// `maxUnavailable` covers all its groups, or if it is being scaled up from 1 group and
+    /// `maxUnavailable` is above 0.
     pub(crate) fn may_stop(self, old_size: u64) -> bool {
         self.may_lose_all_groups()
             || (old_size == 1 && self.desired > 1 && self.max_unavailable > 0)
@@ -196,11 +198,11 @@ pub struct ReplicaCounts {
     pub leader_only_ready: LeaderOnlyReadyGroups,
 }
 
-/// The unready groups of a role whose leader is Ready. They may still answer requests, for example
-/// if only a worker's sidecar is unready.
+/// The groups of a role that are unready but have a Ready leader. They may still answer requests,
+/// for example if only a worker's sidecar is unready.
 ///
-/// `maxUnavailable` protects them like ready groups, but a rollout never relies on them to remove a
-/// ready group.
+/// `maxUnavailable` limits their removal too, but they never count as a substitute for a ready
+/// group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LeaderOnlyReadyGroups {
     /// The number of unready groups with a Ready leader.
@@ -237,8 +239,8 @@ impl ReplicaCounts {
         }
     }
 
-    /// Returns the full size of an old role, against which the progress of its scale-down is
-    /// measured.
+    /// Returns the role's full size in an old revision: its replicas before the rollout began to
+    /// scale it down.
     pub fn baseline(self) -> u64 {
         self.initial.max(self.replicas)
     }
@@ -263,7 +265,7 @@ impl ReplicaCounts {
     }
 
     /// Checks whether the StatefulSet or Deployment has yet to observe the last replica change.
-    /// Until it has, ready groups are missing from `committed`.
+    /// Until it has, `committed` undercounts the ready groups.
     pub(super) fn has_unobserved_write(self) -> bool {
         self.committed + self.unready < self.replicas
     }
@@ -286,8 +288,8 @@ pub struct SharedChild {
     pub revision: usize,
     /// All sub-roles of the role, including those that only other revisions have.
     pub sub_roles: Vec<SharedSubRole>,
-    /// The positions of the ready groups that are not about to be removed. A scale-down to n
-    /// replicas keeps the positions below n.
+    /// The position of each ready group that is not about to be removed. Groups are numbered from
+    /// 0, so that a scale-down to n replicas keeps the positions below n.
     pub remaining_ready_positions: Vec<u64>,
 }
 
@@ -346,12 +348,13 @@ pub struct ReplicaStep {
 pub enum StepKind {
     /// Stays within `maxSurge` and `maxUnavailable`, and keeps the roles in proportion.
     Ordinary,
-    /// Removes one old group of a role ahead of the other roles, to avoid exceeding `maxSurge`.
+    /// Removes one old group although that puts its role ahead of the others, so that a new group
+    /// fits within `maxSurge`.
     Unblock,
     /// Adds one group above `maxSurge`, because no old group can be removed safely.
     Bootstrap,
-    /// Removes old groups or additional new groups, because new pods lack capacity. This can cause
-    /// an [outage](super::Outage).
+    /// Frees capacity for new pods by removing old groups, or another role's new groups. This can
+    /// [stop the old revision from serving](super::Outage).
     ReleaseCapacity,
     /// Exceeds `maxUnavailable` by one group, because new pods cannot be scheduled.
     Fallback,

@@ -97,17 +97,18 @@ pub(super) fn bootstrap(rollout: &SliceRollout, bounds: &Bounds) -> Option<Propo
     let mut limits = scale_up::limits(bounds);
     for (row, limit) in zip(&bounds.rows, &mut limits) {
         if *limit > row.target.replicas {
-            // This role can grow within `maxSurge`, so it needs no extra group.
+            // This role can still grow, so it need not exceed `maxSurge`.
             continue;
         }
         if awaits_capacity && row.role.may_lose_all_groups() {
-            // Give this role no extra group while capacity may be short. It can delete its old
-            // groups first, whereas another role may need the free nodes.
+            // Capacity may be short, so do not exceed `maxSurge` for a role that may delete its old
+            // groups first. Another role may need the free nodes.
             // Test: `groups_within_max_surge_get_capacity_first`.
             continue;
         }
-        // Always allow a role's first new group, which the new revision needs to serve. Allow more
-        // only once all new groups are ready, because starting groups may still end the deadlock.
+        // Exceed `maxSurge` for a role's first new group, without which the new revision cannot
+        // serve. For further groups, wait until all new groups are ready, which may already unblock
+        // the rollout.
         // Tests: `bootstrap_protects_the_last_ready_group`,
         // `broken_old_group_does_not_block_a_ready_target`.
         if row.target.replicas == 0 || is_target_ready {
@@ -118,8 +119,8 @@ pub(super) fn bootstrap(rollout: &SliceRollout, bounds: &Bounds) -> Option<Propo
     Some((bounds.retiring_replicas(), target))
 }
 
-/// Removes one old group whose replacement is ready: the role has more ready groups than the
-/// smaller of its old and new size.
+/// Removes one old group whose replacement is ready. For example, a role of size 4 that has 4 old
+/// and 1 new ready groups loses one old group.
 // Test: `old_group_is_retired_once_its_replacement_is_ready`.
 pub(super) fn retire_replaced_group(_: &SliceRollout, bounds: &Bounds) -> Option<Proposal> {
     // Keep a role's last old group, because the old revision cannot serve without it.

@@ -60,8 +60,9 @@ impl RunningSlice {
         sizes
     }
 
-    /// Returns the next full size (`initial-replicas`) of `role` in `revision`. It is lowered only
-    /// after the replicas, because a value above the desired size shows an unfinished scale-down.
+    /// Returns the next `initial-replicas` annotation (full size) of `role` in `revision`. The
+    /// value drops only once a scale-down has finished, because later reconciles detect the
+    /// scale-down by comparing it with the desired size.
     // Tests: `scale_down_waits_until_the_last_write_is_observed`,
     // `rollout_continues_from_the_size_to_which_the_slice_was_scaled`.
     fn baseline(&self, revision: &RunningRevision, role: usize, is_final: bool) -> u64 {
@@ -69,8 +70,9 @@ impl RunningSlice {
         let Some(&Some(desired)) = self.desired.get(role) else {
             return counts.initial;
         };
-        // If the new revision was scaled to 0, keep its full size at 0 until it gets a group. That
-        // distinguishes it from a revision whose rollout is about to begin.
+        // If the new revision was scaled to 0, keep its `initial-replicas` at 0 until it gets a
+        // group. Otherwise it would look like a revision that has not been tried yet, and a failed
+        // rollout would resume.
         // Test: `rollout_that_missed_its_deadline_returns_from_0_replicas_on_the_old_revision`.
         if revision.is_target && (desired == 0 || counts.baseline() == 0) {
             return 0;
@@ -78,13 +80,14 @@ impl RunningSlice {
         let reached = if revision.is_target {
             desired
         } else if counts.baseline() == 0 {
-            // The old revision never ran this role. Keep its full size at 0, or the revision would
-            // need the role to count as serving.
+            // The old revision never ran this role, so keep `initial-replicas` at 0. A higher value
+            // would make the role required, and the revision would no longer count as serving.
             // Test: `old_revision_gets_no_baseline_for_a_role_that_it_never_ran`.
             0
         } else {
-            // Raise an old role's full size only to its number of ready groups. The resumed rollout
-            // assumes that the cluster has capacity for the full size.
+            // Raise an old revision's `initial-replicas` only to the role's number of ready groups.
+            // The resumed rollout assumes that this many groups fit, and might otherwise free no
+            // capacity for Pending new pods.
             // Test: `resumed_rollout_still_frees_capacity_for_several_smaller_groups`.
             self.counts(role).map(|counts| counts.committed).sum()
         };
@@ -99,8 +102,8 @@ impl RunningSlice {
     /// Returns the indexes of the revisions that may get the groups of a scale-up, in order of
     /// preference.
     fn growing_revisions(&self, serves: &[bool], is_observed: bool) -> Vec<usize> {
-        // Grow nothing until the last replica change has been observed, because the preferred
-        // (oldest) revision may turn out to serve.
+        // A scale-up prefers the oldest revision, which can seem not to serve until the last
+        // replica change has been observed. In that case, grow nothing yet.
         // Test: `target_grows_only_once_its_groups_are_committed`.
         if !is_observed && serves.first() != Some(&true) {
             return Vec::new();
@@ -217,10 +220,9 @@ impl RunningSlice {
 
     /// Returns the replicas of `role` in each revision after a scale-down to `desired`.
     ///
-    /// Each revision keeps one group, so that it can still serve or show that it has recovered.
-    ///
-    /// For example, 3 old groups serve and 1 new group is failing. For 2 replicas, the result is 2
-    /// old groups and the new one.
+    /// Each revision keeps at least one group, so that it can still serve or show that it has
+    /// recovered. The total can therefore exceed `desired`: scaling 3 serving old groups and 1
+    /// failing new group to 2 leaves 2 old groups and the new one.
     // Tests: `scaling_down_and_up_again_loses_no_serving_group`,
     // `scale_down_removes_unready_groups_first_and_divides_the_rest`.
     fn shrunk(&self, role: usize, desired: u64, serves: &[bool]) -> Vec<u64> {

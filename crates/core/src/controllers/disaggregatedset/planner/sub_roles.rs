@@ -12,8 +12,9 @@ use super::state::{ReplicaStep, SharedChild, SharedSubRole, SliceRollout};
 /// Returns the old replica counts of `step`, raised where a sub-role would otherwise exceed its
 /// `maxUnavailable`.
 ///
-/// In an affected LeaderWorkerSet, each sub-role keeps at least as many replicas as it has unready
-/// or departing groups. Those groups are then not relabeled to another sub-role.
+/// In that case, each sub-role of the LeaderWorkerSet keeps enough replicas for its own unready or
+/// terminating groups. Otherwise they would be relabeled to another sub-role, in place of its ready
+/// groups.
 pub(super) fn safe_replicas(rollout: &SliceRollout, step: &ReplicaStep) -> Vec<u64> {
     let mut counts = step.old.clone();
     for child in &rollout.shared_children {
@@ -47,8 +48,8 @@ fn exceeds_max_unavailable(rollout: &SliceRollout, child: &SharedChild, counts: 
         .map(|position| u64::from(*position < replicas))
         .sum();
     let expected_total: u64 = child.sub_roles.iter().map(expected).sum();
-    // Assume the worst case: one sub-role loses all the ready groups that the StatefulSet removes
-    // beyond the expected ones.
+    // The StatefulSet removes its highest ordinals, so it may remove more ready groups than
+    // intended. Assume that a single sub-role bears this whole loss.
     let shortfall = expected_total.saturating_sub(remaining);
     child.sub_roles.iter().any(|sub_role| {
         let needed = match rollout.roles.get(sub_role.role) {

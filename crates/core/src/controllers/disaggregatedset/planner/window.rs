@@ -51,10 +51,11 @@ impl Window {
             })
     }
 
-    /// Returns the most groups that a role of `size` may have created or removed so far.
+    /// Returns how many groups a role of `size` may have created or removed without getting too far
+    /// ahead of the slowest role.
     ///
-    /// For example, with sizes 8 and 4 and the slowest role at 1/4, both may reach 2/4: 4 and 2
-    /// groups.
+    /// A role may lead by one group of the smallest role. With sizes 8 and 4, that is 1/4. So if
+    /// the slowest role is 1/4 done, both may reach 2/4: 4 and 2 groups.
     pub fn max_progress(self, size: u64) -> u64 {
         let RoleProgress { done, total } = self.slowest;
         let (wide, done, total) = (u128::from(size), u128::from(done), u128::from(total));

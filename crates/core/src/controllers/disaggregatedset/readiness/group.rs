@@ -17,7 +17,8 @@ pub struct ChildGroup {
     pub workers: Vec<Arc<Pod>>,
     /// The ordinal in the leader's name, for a group with Ordinal identity.
     pub ordinal: Option<u32>,
-    /// The group's scheduling state, such as gated, queued or scheduled.
+    /// The group's scheduling state: for example, held by a scheduling gate, waiting in a queue, or
+    /// scheduled.
     pub placement: Placement,
     /// Whether some of the group's pods have a node while others cannot get one.
     pub is_partially_scheduled: bool,

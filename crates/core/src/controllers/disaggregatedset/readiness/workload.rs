@@ -61,8 +61,8 @@ impl<'a> ChildWorkload<'a> {
 
     /// Checks whether the StatefulSet or Deployment controller has observed `replicas`.
     ///
-    /// A StatefulSet may have more than `replicas`, because of surge groups. That is accepted,
-    /// because they have the highest ordinals and are removed first.
+    /// A StatefulSet may have a higher count, because of groups added to replace evicted ones. That
+    /// is accepted, because those have the highest ordinals and are removed first.
     pub fn has_observed_replicas(&self, replicas: u32) -> bool {
         match self {
             Self::Ordinal(owner) => {
@@ -111,9 +111,9 @@ fn owner_index(replica_sets: &[&Arc<ReplicaSet>], leader: &Pod) -> Option<usize>
         .ok()
 }
 
-/// Clears `will_remain` on one ready group for each leader that a ReplicaSet has above its
-/// replicas. For example, with 2 replicas and 3 leaders of which 2 are ready, only 1 ready group is
-/// certain to remain.
+/// If a ReplicaSet has more leaders than replicas, clears `will_remain` on one ready group per
+/// excess leader. For example, with 2 replicas and 3 leaders of which 2 are ready, only 1 ready
+/// group is certain to remain.
 fn mark_excess(replica_sets: &[&Arc<ReplicaSet>], groups: &mut [ChildGroup]) {
     let mut by_owner: Vec<Vec<&mut ChildGroup>> = replica_sets.iter().map(|_| Vec::new()).collect();
     for group in groups {

@@ -26,9 +26,9 @@ const MANAGED_PREFIX: &str = "disaggregatedset.x-k8s.io/";
 /// Counts the harmless differences between `child` and `role`. Returns `None` if a difference needs
 /// a rollout, such as another image.
 ///
-/// A child from upstream (the Go controller) may have labels or annotations that the role lacks. If
-/// the spec is unchanged since upstream reconciled it, a webhook probably added them, and each
-/// counts as 1. If the spec `is_edited`, the user may have removed them, so the result is `None`.
+/// A child from upstream (the Go controller) may have labels or annotations that the role lacks. A
+/// webhook probably added them, so each counts as 1. But if the spec `is_edited`, the user may have
+/// removed them, so those that affect pods need a rollout.
 pub(super) fn distance(ds: &Ds, role: &Role, child: &DsChild, is_edited: bool) -> Option<usize> {
     let metadata = &role.unpack_metadata();
     let annotations = metadata.annotations.as_ref();
@@ -123,8 +123,8 @@ pub(crate) fn original_role(ds: &Ds, child: &DsChild) -> Option<Role> {
     let spec = without_injected(to_json(&child.lws.spec), ds, child.slice, &app, false);
     let mut spec: LeaderWorkerSetSpec = serde_json::from_value(spec).ok()?;
     spec.replicas = Some(int32(child.full_size()));
-    // The cached spec has a `placementPolicy` even if only annotations request it. Keep the field
-    // only if the annotations do not explain it.
+    // The cache fills in `placementPolicy` from the exclusive-topology annotations. Drop the field
+    // if those annotations alone give the same policy.
     let placement = spec.placement_policy.take();
     let annotated = spec
         .clone()
@@ -252,8 +252,9 @@ fn has_same_metadata(role: &EmbeddedMetadata, child: &DsChild, app: &str) -> boo
     };
     same(labels(role), &child.lws.meta.labels)
         && same(annotations(role), &child.lws.meta.annotations)
-        // The child must also have the role's placement annotations, even if its `placementPolicy`
-        // is equivalent. After a switch back to upstream, only the annotations would remain.
+        // The child must still have the role's exclusive-topology annotations, even if its
+        // `placementPolicy` is equivalent. After a switch back to upstream v1.0.0 (the Go
+        // controller), which lacks that field, only the annotations would apply.
         && has_metadata(role, child, true)
 }
 

@@ -117,8 +117,8 @@ pub(crate) fn entries(
         entry.is_in_use = used.contains(&*entry.revision) || used.contains(&*entry.hash);
     }
 
-    // Find the current revision by its hash, or else by its label, because an adopted revision may
-    // be stored under another hash.
+    // Find the current revision by its content hash, or else by its revision label. Equivalent
+    // roles can have different hashes, so the stored hash may not be the spec's.
     let position = entries
         .iter()
         .rposition(|entry| entry.hash == target.hash)
@@ -146,8 +146,8 @@ pub(crate) fn entries(
         {
             continue;
         }
-        // Skip a duplicate hash. Two revisions from upstream (the Go controller) can differ only in
-        // fields that this hash ignores.
+        // Skip a revision whose content hash is already listed. Upstream (the Go controller) can
+        // create two revisions that differ only in fields that the content hash ignores.
         if let Some(rebuilt) = rebuild(ds, revision, children)
             && known().all(|entry| entry.hash != rebuilt.hash)
         {
@@ -158,7 +158,7 @@ pub(crate) fn entries(
     entries
 }
 
-/// Adds `entry` at the end, and raises its number if that is needed to keep the order.
+/// Appends `entry`, and raises its revision number above the previous entry's if necessary.
 fn append(entries: &mut Vec<DsHistoryEntry>, mut entry: DsHistoryEntry) {
     let next = entries
         .last()

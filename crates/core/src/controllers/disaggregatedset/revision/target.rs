@@ -30,13 +30,14 @@ pub struct TargetRevision {
     pub revision: String,
     /// The content hash of the current roles.
     pub hash: String,
-    /// Whether existing children match the roles, but some still lack the `content-hash` annotation
-    /// with `hash`.
+    /// Whether existing children match the spec, but some have yet to be annotated with its content
+    /// hash.
     pub needs_adoption: bool,
 }
 
 impl TargetRevision {
-    /// Picks the revision as [`Self::resolve_with_history`] does, from the children alone.
+    /// Picks the revision that matches the spec, like [`Self::resolve_with_history`] but without
+    /// reading ControllerRevisions.
     pub fn resolve(ds: &Ds, children: &DsChildren) -> Self {
         Self::resolve_with_history(ds, children, &[])
     }
@@ -72,8 +73,9 @@ impl TargetRevision {
     }
 }
 
-/// Checks whether to add the `revision-hash-version` annotation. A set from upstream 0.10 or
-/// earlier gets it only once its current revision is no longer named by that release's hash.
+/// Checks whether to add the `revision-hash-version` annotation, which selects the newer way to
+/// hash revisions. A set from upstream (the Go controller) 0.10 or earlier gets it only once its
+/// current revision is no longer named by the old hash.
 pub(crate) fn needs_hash_version(ds: &Ds, children: &DsChildren, target: &TargetRevision) -> bool {
     if !is_legacy(ds) || target.needs_adoption {
         return false;
@@ -117,7 +119,8 @@ fn records_current_roles(object: &Revision, ds: &Ds) -> bool {
         .is_ok_and(|roles| ds_hash::are_equivalent(&roles, &ds.spec.roles))
 }
 
-/// Finds the newest child that was created or adopted for `hash`.
+/// Finds the newest child whose `content-hash` annotation, or else its revision label, equals
+/// `hash`.
 fn child_with_hash<'a>(hash: &str, children: &'a DsChildren) -> Option<&'a DsChild> {
     let has_hash = |child: &&DsChild| child.content_hash().unwrap_or(child.revision()) == hash;
     children
@@ -198,8 +201,8 @@ fn adoptable<'a>(ds: &Ds, children: &'a DsChildren) -> Option<&'a str> {
 /// reconciled it.
 fn is_edited(ds: &Ds, children: &DsChildren) -> bool {
     let status = &ds.status;
-    // Upstream never writes the content hash or these conditions, so they show that this controller
-    // has already reconciled the set.
+    // Upstream (the Go controller) never writes the `content-hash` annotation, `Reconciling` or
+    // `Stalled`. Any of them shows that this controller has already reconciled the set.
     let has_reconciled_before = children
         .list
         .iter()
@@ -209,8 +212,9 @@ fn is_edited(ds: &Ds, children: &DsChildren) -> bool {
     has_reconciled_before || (1..ds.meta.generation).contains(&status.observed_generation)
 }
 
-/// Counts the harmless differences between a revision's children and the roles, in the slice that
-/// has the most. Returns `None` unless each slice has exactly one matching child per role.
+/// Counts the differences between a revision's children and the spec that need no rollout, such as
+/// labels added by a webhook. Returns the highest count of any slice, or `None` unless each slice
+/// has exactly one matching child per role.
 fn distance(ds: &Ds, children: &[&DsChild], is_edited: bool) -> Option<usize> {
     let mut slices: BTreeMap<u32, Vec<&DsChild>> = BTreeMap::new();
     for child in children {

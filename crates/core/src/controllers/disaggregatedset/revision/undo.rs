@@ -47,7 +47,8 @@ impl DsHistoryEntry {
     }
 }
 
-/// Builds the merge patch that makes `entry` the current revision and keeps its children.
+/// Builds the merge patch that rolls `ds` back to `entry`. Any children that still run that
+/// revision are reused.
 ///
 /// As with a Deployment, fields that change without a rollout keep their current values. The patch
 /// replaces the list of roles, so it conflicts if `ds` has changed since it was read.
@@ -129,8 +130,9 @@ fn unmark_roles(roles: &mut [Role]) -> bool {
 /// Copies the fields that change without a rollout from the `live` spec into the `stored` one.
 fn with_live_fields(stored: LeaderWorkerSetSpec, live: LeaderWorkerSetSpec) -> LeaderWorkerSetSpec {
     let mut spec = stored;
-    // Keep the current replacement and restart settings only if the undo leaves `groupIdentity` and
-    // `restartPolicy` compatible with them. Otherwise restore the stored settings.
+    // Keep the live `groupReplacementPolicy` only if the undo does not change `groupIdentity`. Keep
+    // the live restart settings only if it does not change whether `restartPolicy` recreates
+    // groups. Otherwise they could be invalid.
     if spec.group_identity() == live.group_identity() {
         spec.group_replacement_policy = live.group_replacement_policy;
     }
@@ -156,8 +158,8 @@ fn with_live_fields(stored: LeaderWorkerSetSpec, live: LeaderWorkerSetSpec) -> L
     }
 }
 
-/// Sets the replicas of a restored role to the full size recorded on its `child`. The size in the
-/// ControllerRevision may be outdated, because scaling creates no revision.
+/// Sets the replicas of a restored role to the size that its `child` has outside a rollout. The
+/// size in the ControllerRevision may be outdated, because scaling creates no revision.
 fn restore_size(role: &mut Role, child: &DsChild) {
     let recorded = role.sub_roles.take().unwrap_or_default();
     if let Some(baseline) = sub_roles::recorded_baseline(child) {

@@ -134,7 +134,7 @@ fn newest<'a>(children: impl IntoIterator<Item = &'a DsChild>) -> Option<&'a DsC
         .max_by_key(|child| child.lws.meta.creation_timestamp)
 }
 
-/// Returns the full size of a role, or `None` if it has no child.
+/// Returns the replicas that a role has outside a rollout, or `None` if it has no child.
 ///
 /// Prefers the `initial-replicas` annotation of the current revision, then that of the newest one.
 /// The sum of `spec.replicas` is the last resort, because it fluctuates during a rollout.
@@ -156,9 +156,9 @@ fn current_size(role_children: &[&DsChild], revision: &str) -> Option<u32> {
     Some(intended.unwrap_or_else(current))
 }
 
-/// Returns the replicas that a sub-role inherits from the `previous` role. Unless it replaces a
-/// scaler at 0, the result is at least 1, because a HorizontalPodAutoscaler does not scale up from
-/// 0.
+/// Returns the initial replicas of a sub-role's new scaler, based on the `previous` role. The
+/// result is 0 only if the previous scaler was at 0, because a HorizontalPodAutoscaler does not
+/// scale up from 0.
 fn sub_role_size(role: &Role, previous: &PreviousRole<'_>, revision: &str, sub_role: &str) -> u32 {
     let recorded = recorded_sub_roles(&previous.children, revision);
     if recorded.is_empty() {
@@ -208,7 +208,7 @@ fn previous_sub_roles<'a>(
         .collect();
     let is_scaled = |name: &str| previous.scaler_of(name).is_some();
     // A removed sub-role stays in the annotation with a count of 0 and no scaler. Do not treat it
-    // as running, even if `sub_role` adds its name again.
+    // as running, even if the spec adds a sub-role of that name again.
     let running = recorded
         .iter()
         .flat_map(SubRoleCounts::iter)

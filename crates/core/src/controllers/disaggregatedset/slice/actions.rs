@@ -22,7 +22,7 @@ pub struct SlicePlan {
 /// The state of a slice in one reconcile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SliceVerdict {
-    /// There is no rollout or it is stopped, so each role moves directly to its desired replicas.
+    /// There is no rollout, or it is stopped (for example paused), so the slice is only scaled.
     Scaling {
         /// Whether another reconcile is needed, for example because a LeaderWorkerSet is
         /// terminating.
@@ -139,7 +139,7 @@ pub enum SliceEvent {
     InitialReplicasMissing {
         /// Name of the child.
         child: Arc<str>,
-        /// The value that is written to the annotation instead.
+        /// The child's current replicas, which are written to the annotation.
         replicas: u64,
     },
     /// The step exceeds `maxSurge` to avoid a deadlock.
@@ -153,7 +153,7 @@ pub enum SliceEvent {
         retired: Vec<String>,
         /// The roles of the new revision that shrink.
         withdrawn: Vec<String>,
-        /// Whether a role of the shrinking old revision cannot serve.
+        /// Whether the old revision shrinks because one of its roles is down.
         cannot_serve: bool,
     },
     /// The step exceeds `maxUnavailable` to free capacity for unschedulable pods.

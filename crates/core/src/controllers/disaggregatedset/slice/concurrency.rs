@@ -58,7 +58,8 @@ pub struct SliceConcurrency {
     /// The slices that wait for other slices to finish updating, in the order in which they will
     /// start.
     pub queue: Vec<usize>,
-    /// The slice and old revision to copy LeaderWorkerSets from, if a stopped slice lacks some.
+    /// The slice and old revision whose LeaderWorkerSets are copied into a slice that lacks some,
+    /// for example one added during a pause.
     pub copy_source: Option<(usize, Arc<str>)>,
 }
 
@@ -147,8 +148,8 @@ impl TargetChildren {
 enum TargetGroups {
     /// All new groups are available, or the new revision has no LeaderWorkerSet yet.
     Available,
-    /// The new revision has yet to show that it works: a group is not available, or it was scaled
-    /// to 0 during a stopped rollout.
+    /// The new revision has yet to show that it works: a group is not available, or the revision
+    /// was scaled to 0 before its rollout finished.
     Starting,
     /// Some new pods are unschedulable, and no scheduled group is still starting.
     WaitingForCapacity,
@@ -250,8 +251,8 @@ impl SliceProgress {
 
     /// Checks whether a defect in the new revision may explain why the slice makes no progress.
     ///
-    /// Returns false if the revision serves in some slice and only lacks capacity in this one.
-    /// Stopping the rollout would keep it from ever getting that capacity.
+    /// Returns false if the revision serves in some slice and only lacks capacity in this one. The
+    /// rollout must then continue, so that it removes the old groups that occupy the capacity.
     // Test: `missed_deadline_does_not_stop_a_revision_that_serves_and_only_lacks_capacity`.
     fn may_be_broken(&self, serves_anywhere: bool) -> bool {
         if self.target_children != TargetChildren::AllRoles {
@@ -307,9 +308,9 @@ fn queue(slices: &[SliceProgress], pacing: SlicePacing) -> Vec<usize> {
             // Test: `rollback_waits_only_if_it_would_stop_the_last_slice_that_serves`.
             true
         } else if slice.is_down() && (serves_anywhere || !starts_anywhere) {
-            // A slice that is down ignores `maxConcurrentSliceUpdates`, unless the new revision is
-            // still starting and serves nowhere. That revision may be bad, whereas the old one may
-            // still recover.
+            // A slice that is down updates regardless of `maxConcurrentSliceUpdates`. The exception
+            // is a new revision that is still starting and serves nowhere: it may be bad, and the
+            // old groups may recover.
             // Test: `slice_that_is_down_ignores_the_limit_unless_the_target_serves_nowhere_yet`.
             true
         } else {
@@ -337,7 +338,8 @@ fn first_created(slices: &[Slice]) -> FirstCreated<'_> {
     times
 }
 
-/// Picks the slice and revision from which a stopped slice copies its missing LeaderWorkerSets.
+/// Picks the slice and revision whose LeaderWorkerSets are copied into a slice that lacks some
+/// while the rollout is stopped, for example by a pause.
 ///
 /// Prefers a revision that serves, then the oldest revision, then the slice with the most
 /// LeaderWorkerSets. Returns `None` if the result is the current revision, which is built from the

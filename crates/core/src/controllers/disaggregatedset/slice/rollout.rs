@@ -174,8 +174,8 @@ struct RolloutWrites<'a> {
     verdict: SliceVerdict,
     revisions: &'a Revisions<'a>,
     units: &'a [RolloutUnit<'a>],
-    /// `initial-replicas` annotations to write, by child name. If the child is also scaled, the
-    /// annotation is written in that patch instead.
+    /// The `initial-replicas` annotations to write, by LeaderWorkerSet name. An entry is removed
+    /// when it is merged into a patch of `spec.replicas`.
     baselines: BTreeMap<Arc<str>, u64>,
     actions: Vec<SliceAction>,
     events: Vec<SliceEvent>,
@@ -229,8 +229,8 @@ impl<'a> RolloutWrites<'a> {
             None => RevisionResize::default(),
         };
         let in_order = if self.units.iter().any(|unit| unit.key.sub_role.is_some()) {
-            // With sub-roles, write the scale-up first. A sub-role scale-down takes several
-            // reconciles, and a failed scale-up could not be retried until it ends.
+            // With sub-roles, write the scale-up first. If it came second and failed, its retry
+            // would have to wait for the scale-down, which takes several reconciles.
             // Test: `growth_is_written_before_the_retirement_of_sub_roles`.
             [growth.actions, retirement.actions]
         } else {
@@ -341,8 +341,9 @@ impl<'a> RolloutWrites<'a> {
         }
     }
 
-    /// Sets the `initial-replicas` annotation of each new child to its desired replicas. If another
-    /// update interrupts the rollout, only this annotation shows the revision's full size.
+    /// Records each new LeaderWorkerSet's desired replicas in its `initial-replicas` annotation. If
+    /// another update interrupts the rollout, the spec no longer shows this revision's intended
+    /// size.
     // Test: `target_baseline_follows_the_desired_replicas`.
     fn update_target_baselines(&mut self) {
         for child in self.revisions.target.values() {
@@ -365,8 +366,8 @@ impl<'a> RolloutWrites<'a> {
     /// reconcile.
     fn delete_retired(&mut self) {
         let old = self.revisions.old.as_slice();
-        // Keep one old revision until the new one is ready, because only an old LeaderWorkerSet
-        // shows that a rollout is in progress.
+        // Keep one old revision until the new one is ready. Without an old LeaderWorkerSet, the
+        // next reconcile would treat the rollout as finished although the new groups are not ready.
         // Test: `newest_retired_revision_remains_until_completion`.
         let keeps_newest =
             self.verdict != SliceVerdict::Complete && old.iter().all(|old| old.is_retired());

@@ -55,8 +55,8 @@ pub(super) fn count(
         .flat_map(|role| &role.units)
         .map(|unit| (&unit.key, unit.replicas))
         .collect();
-    // Apply a scale-down at once, because a stopped rollout may never end. But defer an
-    // autoscaler's scale-down to 0: without groups, a bad revision would count as fully rolled out.
+    // Apply a scale-down at once, because a paused or failed rollout may never end. But if an
+    // autoscaler asks for 0, keep one group, or a bad revision would count as fully rolled out.
     // Test: `autoscaler_cannot_scale_a_stopped_rollout_to_0`.
     let desired = |unit: &RolloutUnit<'_>| {
         let replicas = *in_spec.get(&unit.key)?;

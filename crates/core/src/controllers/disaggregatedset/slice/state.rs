@@ -45,13 +45,14 @@ pub enum SliceStop {
     /// The user has paused the DisaggregatedSet.
     Paused,
     /// The slice must not start updating until other slices finish or recover, or until a surge
-    /// eviction ends.
+    /// eviction (replacing a group before evicting it) ends.
     AwaitingOtherSlices,
-    /// The new revision is failing, lacks capacity or has missed its progress deadline.
+    /// The rollout waits for the new revision, which is failing, lacks capacity or has missed its
+    /// progress deadline.
     AwaitingTarget,
 }
 
-/// The names and counts of one [`DsChild`].
+/// The identity, group counts and pod state of one LeaderWorkerSet ([`DsChild`]) in a slice.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ChildSummary {
     /// The name of the LeaderWorkerSet.
@@ -84,8 +85,8 @@ pub struct ChildSummary {
     /// Whether a group is partially scheduled, and so occupies capacity without being able to
     /// start.
     pub holds_unused_capacity: bool,
-    /// True if shrinking this child would not help any unschedulable new role, because they use
-    /// different nodes and no quota is exceeded.
+    /// Whether this LeaderWorkerSet's capacity is useless to every unschedulable new role, because
+    /// they use different nodes and no quota is exceeded.
     pub is_in_other_pool: bool,
     /// Whether a pod is terminating and is expected to exit soon.
     pub has_exiting_pod: bool,
@@ -148,7 +149,7 @@ impl ChildSummary {
         self.sub_role_state.as_ref()?.as_ref().ok()
     }
 
-    /// Returns the recorded replicas of each sub-role.
+    /// Returns the replicas of each sub-role, as recorded in the LeaderWorkerSet's annotation.
     pub(super) fn sub_role_replicas(&self) -> Option<&SubRoleCounts> {
         self.valid_sub_role_state()?.current_counts.as_ref()
     }

@@ -28,8 +28,8 @@ enum StoppedChange<'a> {
 /// The changes that a stopped slice needs.
 struct StoppedScaling<'a> {
     changes: Vec<StoppedChange<'a>>,
-    /// Whether to requeue because the last replica change has not been observed yet. A watch event
-    /// for that is not guaranteed.
+    /// Whether to requeue because the last replica change has not been observed yet. Without a
+    /// requeue, scaling could stall, because no watch event may follow.
     awaits_observation: bool,
 }
 
@@ -162,8 +162,8 @@ fn assess<'a>(
     }
 }
 
-/// Builds a sub-role request that keeps the current replicas. Only the new revision gets the
-/// sub-roles of the spec.
+/// Builds the request for syncing the sub-role labels of `child` without scaling it. Only the new
+/// revision adopts the spec's sub-roles; old revisions keep their own.
 fn sync_request(slice: &Slice, child: &ChildSummary) -> SyncRequest {
     if child.revision != slice.revision {
         return SyncRequest::default();

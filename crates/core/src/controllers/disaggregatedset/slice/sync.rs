@@ -1,14 +1,14 @@
-//! Turns the next step of a child's sub-role [`sync`] into an action.
+//! Plans the next write that [syncs](sync) the sub-role labels and counts of a LeaderWorkerSet.
 
 use super::actions::{SliceAction, SliceError};
 use super::state::ChildSummary;
 use crate::controllers::disaggregatedset::sub_roles::{SyncRequest, SyncResult, sync};
 
-/// What a child needs so that its sub-role labels and counts match the request.
+/// What must happen next to give a LeaderWorkerSet the requested sub-role labels and counts.
 pub(super) enum ChildSync {
     /// The child neither has nor needs sub-roles.
     NoSubRoles,
-    /// Labels and counts match the request.
+    /// The sub-role labels and counts need no change.
     Converged,
     /// This action is the next change to the labels or counts.
     Write(Box<SliceAction>),
@@ -18,7 +18,8 @@ pub(super) enum ChildSync {
     Invalid(SliceError),
 }
 
-/// Plans the next sub-role change of `child`. `emits_event` is set during a rollout.
+/// Plans the next sub-role change of `child`. If `emits_event` is set, a change of replicas emits a
+/// scaling event.
 pub(super) fn sync_child(
     child: &ChildSummary,
     request: &SyncRequest,

@@ -85,8 +85,9 @@ pub(super) fn planner_input(
     let mut old = Vec::new();
     let mut shared_children = Vec::new();
     for (index, revision) in revisions.old.iter().enumerate() {
-        // In a revision that was rolled back, do not protect unready groups, even if their leader
-        // is Ready.
+        // An unready group whose leader is Ready may still serve, so it is normally protected. If
+        // the user rolled back from the group's revision, assume that the group is broken, and drop
+        // that protection.
         let old_counts = |mut counts: ReplicaCounts| {
             if index < rolled_back {
                 counts.leader_only_ready = LeaderOnlyReadyGroups::default();
@@ -171,7 +172,8 @@ impl RolloutUnit<'_> {
     }
 }
 
-/// Describes an old child for the planner if it has sub-roles.
+/// Converts an old LeaderWorkerSet into a [`SharedChild`] for the planner. Returns `None` if it has
+/// no sub-roles.
 fn shared_child(
     revision: usize,
     child: &ChildSummary,

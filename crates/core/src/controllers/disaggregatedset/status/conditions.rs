@@ -82,8 +82,8 @@ impl DsHealth {
         };
         let failure = failure.or(child_failure.map(|detail| with_remedy(detail, remedy)));
 
-        // Keep tracking a missed deadline while old children exist. Otherwise scaling to 0 would
-        // count as completion, and resume the stopped rollout.
+        // After a missed deadline, do not count the rollout as complete while old children exist.
+        // Otherwise scaling to 0 would clear the deadline, and the failed rollout would resume.
         let is_stopped = snapshot.has_old_children() && timing::is_past_deadline(snapshot, now);
         let progress = timing::track(snapshot, pending.is_none() && !is_stopped, now);
         let mut expired = None;
@@ -123,7 +123,7 @@ impl DsHealth {
 
     fn reconciling(&self) -> DsCondition {
         // Omit `Reconciling` while `Stalled` is True. kstatus, the health check of Flux and Helm,
-        // reads only whichever of the two comes first.
+        // reads only whichever of the two comes first, so it could miss the failure.
         if self.stalled.is_some() {
             return None;
         }
@@ -140,8 +140,8 @@ pub(super) fn conditions(
 ) -> Vec<Condition> {
     let stored = &snapshot.ds.status.conditions;
     let generation = snapshot.ds.meta.generation;
-    // Report these conditions from all children, because the groups of old revisions may still be
-    // serving.
+    // Take `NodeLost`, `PodsStuck` and `RecreationDelayed` from old children too, because their
+    // groups may still be serving.
     let node_lost = first_condition(snapshot.children.list.iter(), NODE_LOST);
     let stuck = first_condition(snapshot.children.list.iter(), PODS_STUCK);
     let delayed = first_condition(snapshot.children.list.iter(), RECREATION_DELAYED);
@@ -186,8 +186,8 @@ pub(super) fn report_state(
     conditions: &mut Vec<Condition>,
     now: Timestamp,
 ) -> String {
-    // Ignore unschedulable pods of old children, because the rollout replaces them. They count only
-    // while it is paused.
+    // Report unschedulable pods of old children only while the rollout is paused. Otherwise the
+    // rollout is about to replace them.
     let children = snapshot.children.list.iter();
     let needed = children.filter(|child| snapshot.is_paused() || snapshot.is_target(child));
     let unschedulable =
@@ -195,8 +195,8 @@ pub(super) fn report_state(
     let blocked = blocked_surge_eviction(snapshot);
     let facts = SetFacts {
         is_scaled_to_zero: entries.iter().all(|it| it.desired_replicas == Some(0)),
-        // One available group is enough, because a group counts as available only if its revision
-        // has a ready group of every role.
+        // The set serves if any group is available, because a group counts as available only if its
+        // revision has a ready group of every role.
         is_serving: entries.iter().any(|it| it.available_replicas > 0),
         is_first_start: false,
         is_rolling_out: snapshot.has_old_children(),
@@ -337,7 +337,8 @@ fn minimum(entries: &[ReplicaStatus]) -> (&'static str, ConditionDetail) {
     (status, ConditionDetail::new(reason, message))
 }
 
-/// Joins the entries for which `describe` returns a message. Returns `None` if there are none.
+/// Joins the messages that `describe` returns for the role statuses in `entries`. Returns `None` if
+/// there are none.
 fn list(
     entries: &[ReplicaStatus],
     describe: impl Fn(&ReplicaStatus) -> Option<String>,
@@ -356,7 +357,8 @@ fn list(
 /// Appends the children's own explanations to the message in `detail`. Prefers a child with
 /// unschedulable or waiting pods, and otherwise quotes the children that have lost a group.
 ///
-/// If the message would be too long together with `remedy`, the explanations replace it instead.
+/// If the result and `remedy` together would be too long, drops the original message and keeps only
+/// the explanations.
 fn with_child_reports(
     detail: ConditionDetail,
     snapshot: &DsSnapshot,
@@ -406,8 +408,8 @@ fn child_condition(snapshot: &DsSnapshot, kind: &str) -> Option<ConditionDetail>
     let current = snapshot.target_children().filter(|child| {
         !child.is_terminating() && child.lws.status.observed_generation >= child.lws.meta.generation
     });
-    // Ignore an available child that is only adding a surge group for an eviction. If a quota
-    // rejects that group, the set loses nothing.
+    // Ignore an available child that is starting a replacement for a group that is to be evicted.
+    // If a quota rejects the replacement, the set still has all its groups.
     let is_available_during_surge_eviction = |child: &DsChild| {
         child.lws.has_surge_eviction()
             && find_true(&child.lws.status.conditions, AVAILABLE).is_some()

@@ -40,8 +40,8 @@ fn failed_write(
     }
     let is_transient = matches!(failure.kind, ErrorKind::Unknown | ErrorKind::Throttled);
     let stored = find_true(&snapshot.ds.status.conditions, REPLICA_FAILURE);
-    // Keep the stored message for a transient error. Its text can change on each retry, and each
-    // status write would trigger another retry.
+    // If the error is transient, keep the condition's existing message. The error text can change
+    // on each retry, and each status write would trigger another reconcile at once.
     if is_transient && let Some(stored) = stored {
         return Some(ConditionDetail::new(&stored.reason, &stored.message));
     }

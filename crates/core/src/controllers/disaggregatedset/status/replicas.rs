@@ -190,8 +190,9 @@ fn count(
     if child.lws.meta.stalls_collection() {
         return Some(ReportedCounts::default());
     }
-    // Use the child's status for the role's total if it is old or has no sub-roles. Old groups lose
-    // their sub-role label before they stop, but must still be counted.
+    // To count a whole role, use the child's status if the child is old or has no sub-roles.
+    // Counting labeled pods would miss old groups, which lose their sub-role label before they
+    // stop.
     let is_old = !snapshot.is_target(child);
     if sub_role.is_none() && (is_old || !snapshot.has_sub_roles(child)) {
         let status = &child.lws.status;

@@ -26,12 +26,12 @@ pub(super) fn assign(
             .map(|(_, group)| u64::from(group.sub_role.as_deref() == Some(name)))
             .sum()
     };
-    // Distribute the ready groups in five passes, each up to a limit per sub-role:
-    // 1. Keep one ready group in each sub-role.
-    // 2. Meet each sub-role's `ready_floor`.
-    // 3. Keep the current labels of ready groups.
-    // 4. Keep the current labels of unready groups.
-    // 5. Fill the remaining replicas.
+    // Decide how many ready groups each sub-role gets, in five passes of falling priority:
+    // 1. One, if its `ready_floor` (minimum ready groups) is above 0.
+    // 2. Its whole `ready_floor`.
+    // 3. As many as already have its label.
+    // 4. Its replicas, minus the unready groups that have its label.
+    // 5. All its replicas.
     let rounds = [
         ready_floor.map(|_, floor| floor.min(1)),
         ready_floor.clone(),

@@ -24,7 +24,8 @@ pub enum SubRoleCountsError {
     /// The annotation lists more sub-roles than a role can have.
     #[error("too many sub-roles")]
     TooManyNames,
-    /// The empty name, which requests the removal of all sub-roles, is not the only key.
+    /// The annotation combines sub-role names with the empty name, which requests the removal of
+    /// all sub-roles.
     #[error("an empty sub-role name cannot be combined with other names")]
     Mixed,
     /// The sum differs from the child's `spec.replicas`.
@@ -48,8 +49,8 @@ impl SubRoleCounts {
             serde_json::from_str(value).map_err(|_| SubRoleCountsError::Malformed)?;
         if counts.len() > MAX_NAMES {
             counts.retain(|_, count| *count > 0);
-            // Allow only half the limit, because the next write adds back the sub-roles of the
-            // spec.
+            // Accept at most half of `MAX_NAMES` nonzero counts, because the next write also lists
+            // every sub-role of the spec and must stay within the limit.
             if counts.len() > MAX_NAMES / 2 {
                 return Err(SubRoleCountsError::TooManyNames);
             }
@@ -148,7 +149,8 @@ impl SubRoleCounts {
         self.0.is_empty()
     }
 
-    /// Checks whether this is the plan that removes all sub-roles.
+    /// Checks whether these counts are the special `subrole-plan` value that requests the removal
+    /// of all sub-roles.
     pub fn is_removal_plan(&self) -> bool {
         self.0.contains_key("")
     }
@@ -174,7 +176,8 @@ impl FromIterator<(Arc<str>, u64)> for SubRoleCounts {
     }
 }
 
-/// Distributes `total` groups in name order, up to each count. The first name gets any remainder.
+/// Divides `total` groups among the sub-roles in name order, giving each at most its value in
+/// `counts`. Any groups left over go to the first sub-role.
 pub fn distribute(counts: &SubRoleCounts, total: u64) -> SubRoleCounts {
     let mut left = total;
     let mut fitted = counts.clone();

@@ -10,10 +10,10 @@ use crate::model::Pod;
 pub(super) enum SavedCost<'a> {
     /// The leader had no deletion cost.
     Unset,
-    /// The leader had the temporary cost of a gated leader. It is restored only if the leader still
-    /// has its scheduling gate.
+    /// The leader had the low cost that lws sets while a leader has its scheduling gate. That cost
+    /// is restored only if the gate is still present.
     WhileGated,
-    /// The text of the leader's annotation, which need not be a valid number.
+    /// The leader had this `pod-deletion-cost` annotation, which need not be a valid number.
     Value(&'a str),
 }
 

@@ -20,28 +20,30 @@ pub fn recorded_replicas(child: &DsChild) -> Option<SubRoleCounts> {
     SubRoleCounts::parse(child.annotation(ds_annotation::SUBROLE_REPLICAS)?).ok()
 }
 
-/// Returns the full size of `child` per sub-role, or `None` if the annotation is missing or
-/// invalid.
+/// Returns the replicas that each sub-role of `child` has outside a rollout, or `None` if the
+/// annotation is missing or invalid.
 pub fn recorded_baseline(child: &DsChild) -> Option<SubRoleCounts> {
     SubRoleCounts::parse(child.annotation(ds_annotation::INITIAL_SUBROLE_REPLICAS)?).ok()
 }
 
-/// The sub-role counts and group labels of one child.
+/// The desired replicas per sub-role of one LeaderWorkerSet, and the sub-role label of each of its
+/// groups.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SubRoleState {
     /// `spec.replicas`.
     pub replicas: u64,
-    /// Annotation `initial-replicas`; `None` when missing or invalid.
+    /// Annotation `initial-replicas`: the replicas outside a rollout. `None` if it is missing or
+    /// invalid.
     pub initial: Option<u64>,
     /// Annotation `subrole-replicas`: each sub-role's part of `spec.replicas`.
     pub current_counts: Option<SubRoleCounts>,
-    /// Annotation `initial-subrole-replicas`: each sub-role's full size.
+    /// Annotation `initial-subrole-replicas`: each sub-role's replicas outside a rollout.
     pub baseline: Option<SubRoleCounts>,
     /// The replicas per sub-role after the scale-down that is in progress. They are recorded before
     /// it starts, in the annotation `subrole-plan` or the older `subrole-scale-plan`.
     pub plan: Option<SubRoleCounts>,
-    /// The minimum number of ready groups that each sub-role keeps during that scale-down, if
-    /// `subrole-plan` records it.
+    /// The minimum ready groups per sub-role during the scale-down in progress, if the
+    /// `subrole-plan` annotation records them.
     pub ready_floor: Option<SubRoleCounts>,
     /// Whether the child has Hash identity, so that a ReplicaSet chooses the groups to remove.
     pub is_hash: bool,
@@ -184,8 +186,8 @@ impl SubRoleState {
             };
         };
         let ready = self.ready(name);
-        // Count the unready groups that a scale-down would not remove first. In the worst case, all
-        // of them belong to this sub-role.
+        // Count the child's unready groups that a scale-down reaches only after removing a ready
+        // group. To be safe, assume that all belong to this sub-role.
         let outside_tail = whole.unready.saturating_sub(whole.unready_tail);
         let unready = replicas
             .saturating_sub(self.remaining_ready(name))
@@ -196,8 +198,8 @@ impl SubRoleState {
             ready,
             committed: self.available(name),
             unready,
-            // Assume the worst case: all unready groups with a Ready leader belong to this
-            // sub-role.
+            // The sub-role of the unready groups with a Ready leader is not tracked. They may still
+            // serve, so assume that all belong to this sub-role.
             leader_only_ready: LeaderOnlyReadyGroups {
                 count: unready.min(whole.leader_only_ready.count),
                 tail: 0,
@@ -206,8 +208,9 @@ impl SubRoleState {
         }
     }
 
-    /// Builds the planner's description of this child, which belongs to the old revision at index
-    /// `revision`. `sub_roles` lists each sub-role's planner index and name.
+    /// Describes this old child and its sub-roles for the rollout planner. `revision` is the
+    /// child's index among the old revisions. `sub_roles` gives each sub-role's index among the
+    /// planner's roles, and its name.
     pub fn shared_child<'a>(
         &self,
         revision: usize,
@@ -219,8 +222,8 @@ impl SubRoleState {
             .filter(|(_, group)| group.is_ready_and_remains())
             .map(|(key, _)| *key);
         let remaining_ready_positions = if self.is_hash {
-            // A ReplicaSet removes its ready groups last, so treat them as having the lowest
-            // positions.
+            // Hash groups have no ordinals. A ReplicaSet removes ready groups last, as a
+            // StatefulSet does its lowest ordinals, so number them from 0.
             (0..).take(remaining_ready.count()).collect()
         } else {
             remaining_ready

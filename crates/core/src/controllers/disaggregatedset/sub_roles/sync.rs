@@ -22,7 +22,8 @@ pub struct SyncRequest {
     pub spec_counts: Option<SubRoleCounts>,
     /// The counts to scale this child to.
     pub target: Option<SubRoleCounts>,
-    /// The full size to record for each sub-role.
+    /// The full size (the replicas outside a rollout) of each sub-role, to record in the
+    /// `initial-subrole-replicas` annotation.
     pub baseline: Option<SubRoleCounts>,
     /// True if no other revision serves. A shrinking sub-role then keeps a ready group where
     /// possible.
@@ -34,9 +35,10 @@ pub struct SyncRequest {
 pub enum SyncResult {
     /// The child neither has nor needs sub-roles.
     NoSubRoles,
-    /// The recorded counts, the labels and `spec.replicas` agree.
+    /// Nothing is left to do: the sub-role annotations, the pod labels and `spec.replicas` agree.
     Converged,
-    /// The leader StatefulSet or Deployment has yet to reach the replica count.
+    /// There is nothing to write until the leader StatefulSet or Deployment reaches the child's
+    /// `spec.replicas`.
     Wait,
     /// The sync continues with these writes.
     InProgress(SyncStep),
@@ -59,13 +61,14 @@ pub struct SyncStep {
 pub struct ChildPatch {
     /// `spec.replicas`.
     pub replicas: u64,
-    /// Annotation `initial-replicas`: the sum of the sub-roles' full sizes.
+    /// Annotation `initial-replicas`: the child's replicas outside a rollout, summed over its
+    /// sub-roles.
     pub initial: Option<u64>,
-    /// Annotation `subrole-replicas`.
+    /// Annotation `subrole-replicas`: each sub-role's part of `spec.replicas`.
     pub current_counts: Option<SubRoleCounts>,
-    /// Annotation `initial-subrole-replicas`.
+    /// Annotation `initial-subrole-replicas`: each sub-role's replicas outside a rollout.
     pub baseline: Option<SubRoleCounts>,
-    /// Annotation `subrole-plan`.
+    /// Annotation `subrole-plan`: the replicas per sub-role after the scale-down in progress.
     pub plan: Option<SubRoleCounts>,
     /// The minimum ready groups per sub-role, stored as `readyFloor` in the `subrole-plan`
     /// annotation.
@@ -111,8 +114,9 @@ pub fn sync(state: &SubRoleState, request: &SyncRequest) -> Result<SyncResult, S
         .is_some_and(SubRoleCounts::is_empty)
     {
         let plan = Some(SubRoleCounts::removal_plan(state.replicas));
-        // With Hash identity, `subrole-plan` always has a `readyFloor`. Leave it empty, because no
-        // group is removed.
+        // With Hash identity, the `subrole-plan` annotation always has a `readyFloor` (minimum
+        // ready groups per sub-role). Leave that empty, because removing the sub-roles removes no
+        // group.
         let ready_floor = if state.is_hash {
             Some(SubRoleCounts::default())
         } else {
@@ -285,8 +289,8 @@ fn converge(state: &SubRoleState, counts: &SubRoleCounts) -> SyncResult {
         return unchanged(state).without_plan().into();
     }
 
-    // Change the sub-role of only one group per reconcile. Groups that will be removed keep their
-    // label until the last of these changes.
+    // Move only one group per reconcile to another sub-role. Groups that the scale-down will remove
+    // keep their label until the last group is moved.
     let mut changes = relabel(state, desired);
     let reassigned: Vec<u64> = changes
         .iter()
@@ -313,8 +317,9 @@ fn converge(state: &SubRoleState, counts: &SubRoleCounts) -> SyncResult {
     } else if state.plan.is_none() {
         SyncResult::Converged
     } else if state.is_hash && is_pending {
-        // Keep `subrole-plan` while scaling down, because the ReplicaSet may ignore the deletion
-        // costs. Its `readyFloor` then guides the relabeling of the remaining groups.
+        // Keep the `subrole-plan` annotation until the scale-down ends, because the ReplicaSet may
+        // remove other groups than intended. The remaining groups are then relabeled to give each
+        // sub-role the minimum of ready groups in the annotation.
         // Test: `hash_scale_down_converges_whichever_leader_the_replica_set_removes`.
         scale_to(state, counts).into()
     } else {
@@ -322,15 +327,15 @@ fn converge(state: &SubRoleState, counts: &SubRoleCounts) -> SyncResult {
     }
 }
 
-/// Returns whether too few groups are still ready for the recorded scale-down (`subrole-plan`). The
-/// caller then discards it and plans again, because those groups may never recover.
+/// Returns whether the scale-down in the `subrole-plan` annotation relies on groups that are no
+/// longer ready. Those may never recover, so the caller discards the annotation and plans again.
 // Test: `sub_role_plan_relabels_one_group_at_a_time_and_is_dropped_if_a_group_is_lost`.
 fn is_outdated(state: &SubRoleState, counts: &SubRoleCounts) -> bool {
     let required = match &state.ready_floor {
         None => state.retained(counts),
         Some(floor) if state.is_hash => floor.sum(),
-        // With Ordinal identity, a `readyFloor` means that the scale-down was planned with unready
-        // groups. Require no ready groups.
+        // With Ordinal identity, a `readyFloor` is recorded only if groups were already unready
+        // when the scale-down was planned. Unready groups therefore never make this plan outdated.
         Some(_) => 0,
     };
     state.ready_candidates(counts) < required

@@ -1,7 +1,8 @@
-//! Creates missing LeaderWorkerSets of an old revision in a slice whose rollout is stopped, such as
-//! a slice added during a pause.
+//! Creates missing LeaderWorkerSets of an old revision in a slice that must stay on that revision
+//! for now. An example is a slice added while the rollout is paused.
 //!
-//! The spec no longer describes that revision, so they are copied from another slice.
+//! The spec no longer describes that revision, so the LeaderWorkerSets are copied from another
+//! slice.
 
 use lws_api::names::ds_annotation;
 use lws_api::packed::Packed;
@@ -23,8 +24,9 @@ pub(crate) struct ChildCopy {
     pub body: Value,
 }
 
-/// Copies the children of `revision` that slice `to` lacks from slice `from`, and counts them
-/// against `batch`. Copies nothing if slice `to` runs another revision.
+/// Builds the children of `revision` that slice `to` lacks, by copying them from slice `from`. They
+/// count against `batch`, the limit on creates per reconcile. Copies nothing if slice `to` runs
+/// another revision.
 pub(super) fn decide(
     snapshot: &DsSnapshot,
     revision: &str,
@@ -42,7 +44,8 @@ pub(super) fn decide(
     for original in snapshot.children.in_slice(from) {
         let is_copied = original.revision() == revision
             && !original.is_terminating()
-            // Skip a child with unknown fields or values, because the cached copy lacks them.
+            // Skip a child with fields or values that this version does not know, because its copy
+            // would lose them.
             && !original.lws.unsupported.blocks_rollout()
             && !existing()
                 .any(|child| child.revision() == revision && child.role() == original.role());

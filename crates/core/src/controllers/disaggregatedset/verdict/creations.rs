@@ -33,7 +33,8 @@ impl<'a> SliceCreations<'a> {
     ) -> Self {
         let missing = slice::missing_children(slice);
         let mut creations = Self {
-            // Whole slices are deferred, because a slice can serve only with all its roles.
+            // At the limit on creates per reconcile, postpone all of the slice's children together,
+            // because a slice can serve only with all its roles.
             is_deferred: !missing.is_empty() && batch.is_full(),
             missing_roles: missing.iter().map(|child| child.role.clone()).collect(),
             ..Self::default()
@@ -65,8 +66,8 @@ impl<'a> SliceCreations<'a> {
                 .filter(|role| !is_created(role))
                 .cloned()
                 .collect(),
-            // Omit `RollingUpdateStarted` if creation is postponed, or if the reconcile whose dry
-            // run failed has already emitted it.
+            // Omit the `RollingUpdateStarted` event if creating the children is postponed. Also
+            // omit it after a failed dry run, because the first attempt has already emitted it.
             suppresses_start_event: self.is_deferred || templates.has_failed(),
         }
     }

@@ -49,8 +49,8 @@ impl<'a> NewChild<'a> {
 
 /// Makes the pods of `child` join the ComputeDomain of a slice and revision.
 ///
-/// If another child of the slice and revision has a domain, that domain is used. Its name can
-/// differ from the computed one after an adoption, because names depend on the set's UID.
+/// If another child of the slice and revision has a domain, its name is reused. The computed name
+/// depends on the set's UID, so it differs once a recreated set has adopted the children.
 pub(super) fn claim_slice_domain(
     child: &mut Value,
     snapshot: &DsSnapshot,

@@ -9,8 +9,8 @@ use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
 use crate::model::{Creator, RoleScaler};
 use crate::resources::{child_lws, role_scaler};
 
-/// The objects without an owner that this controller would have created. Anyone can set a label,
-/// so the name must match the labels too.
+/// The ownerless children and scalers that the DisaggregatedSet should adopt. Anyone can set a
+/// label, so an object qualifies only if it also has the name that this controller would give it.
 pub(crate) struct DsOrphans<'a> {
     pub children: Vec<DsChild>,
     pub scalers: Vec<&'a RoleScaler>,

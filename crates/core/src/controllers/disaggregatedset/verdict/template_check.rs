@@ -1,7 +1,7 @@
 //! Keeps a rollout from starting while the API server rejects a role's template.
 //!
-//! It is enough to delay creating the new LeaderWorkerSets, because no old group is removed until
-//! all of them exist.
+//! It does so by not creating the new LeaderWorkerSets. That protects the old groups, because a
+//! rollout removes none until all new LeaderWorkerSets exist.
 
 use super::new_child::NewChild;
 use crate::controllers::disaggregatedset::snapshot::DsSnapshot;

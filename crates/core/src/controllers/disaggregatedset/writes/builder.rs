@@ -38,8 +38,9 @@ pub(crate) struct DsWrites<'a> {
 pub(super) enum StaleSpecRisk {
     /// The writes only create objects, so a stale spec does no harm.
     Harmless,
-    /// A patch or check of the DisaggregatedSet precedes all destructive writes. With a stale
-    /// cache, it conflicts and aborts the reconcile.
+    /// The plan needs no added staleness check, because it already patches or checks the
+    /// DisaggregatedSet before any destructive write. With a stale cache, that step conflicts and
+    /// aborts the reconcile.
     Guarded,
     /// The writes could change or delete an existing object, or leave a PVC behind. The cached spec
     /// must be verified first.
@@ -97,15 +98,16 @@ impl<'a> DsWrites<'a> {
         self.plan.steps.push(step);
     }
 
-    /// Appends a step that needs no separate check for a stale cache: a patch or check of the
-    /// DisaggregatedSet, or a step after one.
+    /// Appends a step without adding a check that the cached DisaggregatedSet is up to date. The
+    /// step must itself fail on a stale DisaggregatedSet, or follow a step that does.
     pub(super) fn push_guarded(&mut self, step: Step) {
         self.record_risk(StaleSpecRisk::Guarded);
         self.plan.steps.push(step);
     }
 
-    /// Records what harm the next write could do with a stale cache. The first risk other than
-    /// `Harmless` is kept, because a check protects only the writes after it.
+    /// Records what harm the next write could do if the cache is stale. Only the first risk other
+    /// than `Harmless` is kept, because it determines whether the plan must start with a staleness
+    /// check.
     pub(super) fn record_risk(&mut self, risk: StaleSpecRisk) {
         if self.risk == StaleSpecRisk::Harmless {
             self.risk = risk;

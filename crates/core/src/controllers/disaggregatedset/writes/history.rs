@@ -122,8 +122,8 @@ impl<'a> DsWrites<'a> {
         if entry.object.is_some() {
             return false;
         }
-        // Wait if the name is in use. A deleted DisaggregatedSet of the same name may have left a
-        // ControllerRevision that is not garbage collected yet.
+        // Do not create the ControllerRevision while its name is in use. A deleted DisaggregatedSet
+        // of the same name may have left one that is not garbage collected yet.
         let name = ds_revision::name(self.ds(), &entry.hash);
         let revisions = &self.snapshot.revisions;
         !revisions.iter().any(|other| *other.meta.key.name == name)

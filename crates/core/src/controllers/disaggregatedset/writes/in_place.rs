@@ -99,8 +99,8 @@ fn policies_patch(role: &LeaderWorkerSetSpec, child: &LeaderWorkerSetSpec) -> Op
         }
         synced
     });
-    // If `restartBackoff` changed, patch both of its fields, because the stored object may lack the
-    // defaults that were compared.
+    // If `restartBackoff` changed, patch both `baseSeconds` and `capSeconds`. The comparison filled
+    // in their defaults, which the stored child may lack.
     let backoff = &desired.leader_worker_template.restart_backoff;
     if backoff.is_some() && *backoff != current.leader_worker_template.restart_backoff {
         current.leader_worker_template.restart_backoff = None;

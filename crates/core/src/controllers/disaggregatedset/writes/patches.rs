@@ -61,8 +61,8 @@ impl<'a> PendingPatches<'a> {
             let Some(patch) = self.by_name.remove(child.name()) else {
                 continue;
             };
-            // If the patch changes `spec.replicas`, require that it takes effect, because later
-            // writes of the rollout step rely on the new size.
+            // If the patch changes `spec.replicas`, treat it as failed if the API server leaves the
+            // child unchanged. The rollout's later writes rely on the new size.
             let replicas = patch.body.pointer("/spec/replicas");
             let scales = replicas.is_some_and(|replicas| *replicas != child.lws.spec.replicas());
             let intent =

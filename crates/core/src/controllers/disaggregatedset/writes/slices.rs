@@ -65,8 +65,9 @@ impl<'a> DsWrites<'a> {
                             continue;
                         };
                         if templates.precedes(child) {
-                            // Keep the dry runs outside the slice's batch, so that a failed dry run
-                            // stops all slices.
+                            // Do not put the dry runs in this slice's batch of writes. A failure in
+                            // a batch skips only that slice, but a rejected template must stop all
+                            // slices.
                             slice.others.extend(self.dry_runs(slices));
                         }
                         slice.push_creation(
@@ -230,8 +231,8 @@ impl<'a> DsWrites<'a> {
         };
         let claims = self.snapshot.claims.deleted_after_rollout(child);
         if !claims.is_empty() {
-            // First verify that the cached child is current, because it may have been orphaned or
-            // scaled up again.
+            // Before deleting PVCs, verify that the cached child is up to date. If it was orphaned
+            // or scaled up again, it still needs them.
             slice.push(check_owner(Kind::LeaderWorkerSet, &child.lws.meta));
         }
         for claim in claims {
@@ -310,8 +311,8 @@ impl<'a> DsWrites<'a> {
             let event = self.scaled_while_stopped(child.name());
             slice.patches.add_event(child, event);
         }
-        // Replace percentage limits with integers. At the new size both could round to 0, which
-        // admission rejects.
+        // Replace percentages in `maxSurge` and `maxUnavailable` with integers. At the new size
+        // both could round to 0, which admission rejects.
         // Test: `scaling_replaces_percentages_with_integers`.
         if has_percentages(&child.lws.spec) {
             let body = limits_patch(resolve_limits(role_and_replicas(
@@ -361,8 +362,8 @@ impl SliceWrites<'_, '_> {
             .push(step.in_batch(self.batch).on_error(self.on_error));
     }
 
-    /// Adds the creation of a `child`. If it has volume claim templates, the set is first verified
-    /// to still exist, because its PVCs would not be garbage collected.
+    /// Adds the creation of `child`. If it has volume claim templates, the plan first verifies that
+    /// the DisaggregatedSet still exists. PVCs created for a deleted set would be left behind.
     // Test: `child_with_claims_is_not_created_for_a_deleted_set`.
     fn push_creation(&mut self, step: Step, child: &Value) {
         let claim = child.pointer("/spec/leaderWorkerTemplate/volumeClaimTemplates/0");
@@ -392,8 +393,8 @@ fn has_percentages(spec: &LeaderWorkerSetSpec) -> bool {
         .any(|limit| matches!(limit, IntOrString::String(_)))
 }
 
-/// Builds the deletion of a child, with the precondition that it is unchanged. A stale cache may
-/// hide that the child was orphaned, is orphaning its pods, or was scaled up by a rollback.
+/// Builds the deletion of a child, with the precondition that it is unchanged. Otherwise a stale
+/// cache could delete a child that the user has since orphaned or that a rollback has scaled up.
 // Test: `children_and_scalers_that_were_orphaned_since_they_were_cached_are_not_deleted`.
 fn delete(child: &DsChild, reason: Reason, event: Event) -> Step {
     // For `Parallel`, use foreground deletion, which stops all pods at once. Background deletion

@@ -35,7 +35,8 @@ impl Obstacle {
         Self::Error(PlanError::new(message))
     }
 
-    /// Adds the event and the error that report the obstacle.
+    /// Reports the obstacle by adding an event, an error or both to `plan`. `Pending` is not
+    /// reported.
     pub(in crate::controllers::group) fn report(self, plan: &mut Plan) {
         match self {
             Self::Pending => {}

@@ -154,10 +154,9 @@ fn will_be_removed(group: &GroupContext<'_>, pod: &Pod) -> bool {
 
 /// Returns how long to wait before recreating a deleted worker StatefulSet.
 ///
-/// If the cache still shows a deleted leader, the garbage collector removes every StatefulSet that
-/// is created for that leader. To slow this loop, the n-th replacement waits until 2^n seconds
-/// after the previous creation. A creation time in the future indicates clock skew and causes no
-/// delay.
+/// If the leader is deleted but still cached, lws keeps creating a StatefulSet that the garbage
+/// collector deletes at once. To slow this loop, the n-th replacement waits until 2^n seconds after
+/// the previous creation. A creation time in the future indicates clock skew and causes no delay.
 // Tests: `repeatedly_deleted_sts_is_recreated_with_backoff`, `sts_backoff_tolerates_clock_skew`.
 fn recreate_delay(group: &GroupContext<'_>, now: Timestamp) -> Option<Duration> {
     let deletions = group.snapshot.deleted_worker_sts?;

@@ -41,14 +41,14 @@ pub(crate) fn baseline(
     // Test: `baseline_is_kept_while_old_groups_may_exist`.
     let ready_old = snapshot
         .ready_leaders()
-        // If the template has just changed, count every ready group, because all of them served
-        // before the edit. In a rollback, some already have the restored revision.
+        // If the template has just changed, count every ready group as old, because it served
+        // before the edit. In a rollback, that includes groups of the restored revision.
         // Test: `groups_of_a_restored_revision_raise_the_baseline`.
         .filter(|leader| revision.template_changed || is_old(leader, &revision.key));
     Some(limits.raise_baseline(recorded, count(ready_old)))
 }
 
-/// Returns whether a rollout starts now or has yet to remove an old group.
+/// Returns whether a rollout is starting or still has old groups to remove.
 fn is_rolling(snapshot: &LwsSnapshot, deployment: &Deployment, revision: &CurrentRevision) -> bool {
     // A terminating old leader does not count, because the rollout has already removed it.
     // Test: `baseline_is_kept_while_old_groups_may_exist`.
@@ -84,13 +84,14 @@ pub(super) fn lowered_floor(
     let key = &revision.key;
     let is_rollback = snapshot.rollback(key).is_rollback;
     let ready = snapshot.ready_leaders();
-    // Leave out ready groups that still wait for `minReadySeconds`, as the Deployment does.
-    // Otherwise the Deployment would keep failed groups until that time has passed.
+    // Count the available groups as the Deployment does: without those that still wait for
+    // `minReadySeconds`. With a higher count, the Deployment would keep failed groups during that
+    // wait.
     // Test: `rollback_lowers_the_floor_to_the_groups_that_are_available`.
     let available =
         u32::try_from(ready.clone().count().saturating_sub(not_yet_available)).unwrap_or(0);
-    // If only the restored revision has ready groups after a rollback, let the Deployment delete
-    // all old groups at once.
+    // If only the restored revision has ready groups after a rollback, assume that the other groups
+    // have failed. Let the Deployment delete them all at once.
     // Test: `rollback_lowers_the_floor_if_only_the_restored_revision_has_ready_groups`.
     if is_rollback && available > 0 && !ready.clone().any(|leader| is_old(leader, key)) {
         return floor.min(available);
@@ -99,9 +100,9 @@ pub(super) fn lowered_floor(
     if reclaimable == 0 {
         return floor;
     }
-    // A new group needs the capacity of old groups that cannot serve. So require only as many
-    // groups as are ready or still loading. Unscheduled old groups do not count, because a
-    // ReplicaSet deletes those first.
+    // A new group needs the nodes or quota of old groups that cannot serve. To let the Deployment
+    // delete those groups, lower the minimum to the number of groups that are ready or still
+    // loading. Ignore unscheduled old groups, because a ReplicaSet deletes them first.
     // Test: `rollback_removes_failed_groups_for_a_restored_one_that_lacks_capacity`.
     let loading = snapshot.non_serving_groups.count_old(key) - reclaimable;
     floor.min(count(ready).saturating_add(loading))

@@ -34,8 +34,8 @@ pub(super) fn seconds(snapshot: &LwsSnapshot, not_yet_available: &[&Pod], now: T
     if seconds == 0 {
         return 0;
     }
-    // Add the safety margin only for groups with workers, because the Deployment sees only the
-    // leader pod.
+    // Raise `minReadySeconds` only if groups have workers, because only a worker can fail without
+    // the Deployment noticing.
     // Test: `min_ready_seconds_is_raised_only_for_a_live_ready_leader_with_workers`.
     if !not_yet_available.is_empty() && group_size(spec) > 1 {
         let delays = not_yet_available
@@ -64,11 +64,11 @@ pub(super) fn not_yet_available<'a>(
         .collect()
 }
 
-/// Returns how many seconds after its leader the whole group became ready. For a group that is
+/// Returns how many seconds later than its leader the whole group became ready. For a group that is
 /// still unready, counts up to `now`.
 ///
-/// A worker can fail and recover before its leader is marked unready. `minReadySeconds` then starts
-/// again for the group, but not for the Deployment.
+/// A worker can fail and recover before its leader is marked unready. The Deployment sees only the
+/// leader, so without this delay it would count the group as available too early.
 // Test: `worker_that_became_ready_after_its_leader_raises_min_ready_seconds`.
 fn worker_delay(snapshot: &LwsSnapshot, leader: &Pod, now: Timestamp) -> Option<i32> {
     let period = snapshot.lws.spec.min_ready_seconds;

@@ -26,7 +26,7 @@ pub(super) struct ReplacementInput<'a> {
     pub stuck: BTreeSet<&'a ObjectKey>,
     /// Revision of the Deployment; empty if the LeaderWorkerSet controls none.
     pub revision: &'a str,
-    /// `spec.replicas`, plus the surge groups that may start for evictions.
+    /// `spec.replicas`, plus the groups that may start early to replace groups awaiting eviction.
     pub replicas: usize,
     /// `spec.replicas`, plus the larger of `maxSurge` and the number of surge groups for evictions.
     pub max_groups: usize,
@@ -34,8 +34,8 @@ pub(super) struct ReplacementInput<'a> {
     pub min_ready: usize,
     /// Determines whether a replacement waits until the group it replaces is gone.
     pub policy: GroupReplacementPolicy,
-    /// The revision of each group that lws deleted to reclaim its capacity, by group key. The
-    /// replacements of these groups stay gated.
+    /// The revision of each group that lws deleted to free its nodes or quota, by group key. The
+    /// replacements of these groups keep their scheduling gate.
     pub reclaimed: BTreeMap<&'a str, &'a str>,
     /// `status.unreplacedGroups`: the terminating groups that get no replacement.
     pub unreplaced: &'a [String],
@@ -52,14 +52,13 @@ pub(super) fn start_decisions<'a>(
 ) -> Starts<'a> {
     let (gated, in_backoff) = gated_leaders(input.pods);
     let ranked = with_slots(input, gated);
-    // Each terminating group delays one replacement. Leaders of a ReplicaSet are interchangeable,
-    // so keep that many leaders gated at the end of the queue. The rest, such as those of a
-    // scale-up, need not wait.
+    // For each terminating group, keep one leader at the end of the queue gated, because the group
+    // still occupies its nodes. The other leaders, such as those of a scale-up, need not wait.
     // Test: `leaders_wait_for_a_slot_and_for_terminating_groups`.
     let groups = blocking_groups(input);
     let free = ranked.len().saturating_sub(groups);
-    // For each group that was deleted to reclaim its capacity, keep the last queued leader of that
-    // revision gated.
+    // If lws deleted a group to free its nodes for other groups, the replacement must not take them
+    // back. So for each such group, keep the last queued leader of the same revision gated.
     // Tests: `each_reclaimed_group_blocks_one_leader`,
     // `reclaim_delays_only_a_leader_of_its_revision`.
     let mut revisions = reclaimed_revisions(input);
@@ -92,22 +91,25 @@ pub(super) fn start_decisions<'a>(
     start_decisions
 }
 
-/// Which replica slot of its ReplicaSet a gated leader can take. Earlier variants start first.
+/// Whether the ReplicaSet of a gated leader needs another group, and of which revision. Leaders
+/// start in the order of these variants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Slot {
-    /// A slot in the current revision.
+    /// The leader has the current revision, and its ReplicaSet needs another group.
     New,
-    /// The slot of a failed old group, which is recreated because the rollout cannot remove it yet.
+    /// The leader replaces a failed old group that the rollout may not remove yet.
     Old,
-    /// The ReplicaSet is full, or is being scaled down by the rollout.
+    /// The leader is not needed: its ReplicaSet is full, or the rollout is scaling that ReplicaSet
+    /// down.
     None,
 }
 
-/// Returns two lists of gated leaders: the queue of leaders to start, oldest first, and those that
-/// wait for the restart backoff of an exited leader.
+/// Splits the gated leaders into the start queue, oldest first, and the replacements that wait for
+/// `restartBackoff`.
 ///
-/// The newest gated leader in the ReplicaSet of an exited leader counts as its replacement. It is
-/// left out of the queue, so that a terminating group delays a leader that could otherwise start.
+/// For each Failed or Succeeded leader, the newest gated leader of the same ReplicaSet counts as
+/// the replacement. It is left out of the queue, or it could be chosen to wait for a terminating
+/// group, and another leader would start too early.
 // Test: `leaders_wait_for_a_slot_and_for_terminating_groups`.
 fn gated_leaders(pods: &[Arc<Pod>]) -> (Vec<&Arc<Pod>>, Vec<&Arc<Pod>>) {
     let mut gated: Vec<_> = leaders(pods)
@@ -124,8 +126,8 @@ fn gated_leaders(pods: &[Arc<Pod>]) -> (Vec<&Arc<Pod>>, Vec<&Arc<Pod>>) {
     (gated, in_backoff)
 }
 
-/// Assigns a replica slot to each `gated` leader, and sorts by slot and then by age. Sorted by age
-/// alone, leaders without a slot could block the leaders that have one.
+/// Decides for each `gated` leader whether its ReplicaSet needs it (see [`Slot`]). Returns the
+/// needed leaders first, so that an older but unneeded leader cannot delay them.
 // Test: `leaders_wait_for_a_slot_and_for_terminating_groups`.
 fn with_slots<'a>(
     input: &ReplacementInput<'a>,
@@ -142,8 +144,8 @@ fn with_slots<'a>(
     let keeps_old = keeps_old_groups(input);
     let mut ranked = Vec::new();
     for leader in gated {
-        // The counts include the older gated leaders of this ReplicaSet, which get their slots
-        // first.
+        // `counts.gated` covers the older gated leaders of this ReplicaSet, which take precedence
+        // over `leader`.
         let counts = by_replica_set.entry(replica_set_key(leader)).or_default();
         let slot = if counts.occupied().saturating_add(counts.gated) >= input.replicas {
             Slot::None
@@ -191,7 +193,8 @@ fn is_desired(leader: &Pod, revision: &str) -> bool {
     !revision.is_empty() && leader.meta.label(label::REVISION) == revision
 }
 
-/// Counts the groups that each keep one new leader gated, as `groupReplacementPolicy` requires.
+/// Counts the groups whose replacement must not start yet under `groupReplacementPolicy`. One new
+/// leader stays gated for each.
 fn blocking_groups(input: &ReplacementInput<'_>) -> usize {
     match input.policy {
         // The ReplicaSet also replaces the leader of a group that exceeded its restart limit. Keep
@@ -223,8 +226,8 @@ pub(super) fn unreplaced_groups(input: &ReplacementInput<'_>, slots: usize) -> V
         .into_iter()
         .partition(|(id, _)| id.is_in(input.unreplaced));
 
-    // Each vacant slot allows one replacement. If more groups are terminating than slots are
-    // vacant, the groups with the lowest priority get no replacement.
+    // Replace only as many terminating groups as the set is short of. The remaining groups, those
+    // with the lowest priority, get no replacement.
     // Test: `group_whose_slot_is_vacant_gets_a_replacement`.
     let excess = candidates.len().saturating_sub(vacant_slots(input, slots));
     candidates.sort_by_cached_key(|(_, members)| ReplacementPriority::of(members));
@@ -243,7 +246,8 @@ pub(super) fn unreplaced_groups(input: &ReplacementInput<'_>, slots: usize) -> V
     keys
 }
 
-/// Counts how many of the set's `slots` for groups are not taken by an ungated, active leader.
+/// Returns how many more groups the set needs in order to run `slots` groups. Gated and exited
+/// leaders do not count as running.
 fn vacant_slots(input: &ReplacementInput<'_>, slots: usize) -> usize {
     let admitted = leaders(input.pods).filter(|leader| {
         LeaderState::from_pod(leader) == LeaderState::Admitted
@@ -289,11 +293,11 @@ fn reclaimed_revisions<'a>(input: &ReplacementInput<'a>) -> Vec<&'a str> {
     replaced.into_values().collect()
 }
 
-/// Counts the groups above `max_groups`, which their ReplicaSet is about to delete.
+/// Counts the groups in excess of `max_groups`, which a ReplicaSet is about to delete. In a
+/// rollout, a new leader can appear before the old leader starts terminating.
 ///
-/// ReplicaSets scale concurrently, so a new leader can appear before the old one terminates.
-/// Leaders without a controller do not count, because nothing will delete them. Exited leaders do
-/// not count, because their replacements already do.
+/// Leaders without a controller are not counted, because nothing will delete them. Exited leaders
+/// are not counted, because their replacements are.
 // Tests: `leaders_wait_for_a_slot_and_for_terminating_groups`,
 // `leader_removed_from_its_replica_set_is_replaced`.
 fn surplus_groups(input: &ReplacementInput<'_>) -> usize {
@@ -322,8 +326,9 @@ impl GroupId<'_> {
     }
 }
 
-/// Returns the pods of each group whose leader is terminating or gone. Leaves out stuck pods, and
-/// groups that lws deleted to reclaim their capacity (see [`reclaimed_revisions`]).
+/// Returns the pods of each group whose leader is terminating or gone. Leaves out pods that are
+/// stuck terminating, and groups that lws deleted to free their nodes or quota (see
+/// [`reclaimed_revisions`]).
 // Test: `replacement_waits_for_containers_but_not_for_stuck_pods`.
 fn terminating_groups<'a>(input: &ReplacementInput<'a>) -> BTreeMap<GroupId<'a>, Vec<&'a Pod>> {
     let pods = input.pods;

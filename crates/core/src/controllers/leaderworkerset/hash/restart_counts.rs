@@ -46,8 +46,8 @@ fn open_slots(leader_counts: LeaderCounts, limits: RolloutLimits) -> usize {
         number(limits.desired_replicas),
         number(limits.max_replicas()),
     );
-    // The ReplicaSet creates a gated replacement for each leader that exceeded its restart limit.
-    // Subtract those, because only the remaining gated leaders can be surge groups.
+    // Gated leaders can be surge groups, which inherit restart counts too. Leave out one for each
+    // group that exceeded its restart limit, because the replacement of that group cannot start.
     let pending = leader_counts.gated.saturating_sub(leader_counts.exhausted);
     let limit = desired.max(max_groups.min(leader_counts.occupied().saturating_add(pending)));
     limit.saturating_sub(leader_counts.occupied())

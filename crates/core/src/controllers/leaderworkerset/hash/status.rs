@@ -113,7 +113,7 @@ pub(crate) fn observed_rollout(
     }
 }
 
-/// The observations that determine the conditions.
+/// The state of the leader Deployment and its groups, from which the status conditions are derived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct DeploymentProgress {
     /// Desired number of groups.
@@ -125,7 +125,7 @@ struct DeploymentProgress {
     exhausted_ready: i64,
     /// Whether leaders of another revision or template exist.
     is_rolling: bool,
-    /// Whether the Deployment's status describes the current spec.
+    /// Whether the Deployment has finished rolling out its template, and its status can be trusted.
     is_current: bool,
     /// Whether a ready group still waits for `minReadySeconds`.
     awaits_min_ready: bool,
@@ -145,8 +145,9 @@ impl DeploymentProgress {
         let is_complete = if is_observed {
             has_all_leaders || leaders.is_empty()
         } else {
-            // The Deployment's status is outdated, which even an annotation change causes. Trust it
-            // only if the set is already `Available` and still has all its leaders.
+            // The Deployment's `observedGeneration` lags, as it does even after an annotation
+            // change. Trust its replica counts only if the set is already `Available` and still has
+            // all its leaders.
             has_all_leaders && find_true(&snapshot.lws.status.conditions, AVAILABLE.kind).is_some()
         };
         Self {

@@ -46,8 +46,8 @@ pub(super) struct HashStop<'a> {
 }
 
 impl<'a> HashStop<'a> {
-    /// Decides how to scale a rollout that is paused or past its deadline. Returns `None` for any
-    /// other rollout, and without a rollout.
+    /// Decides how to scale the Deployment during a rollout that is paused or past its deadline.
+    /// Returns `None` if there is no such rollout.
     pub fn decide(context: &LwsContext<'a>, now: Timestamp) -> Option<Self> {
         let (snapshot, limits) = (context.snapshot, context.limits);
         let deployment = context
@@ -65,8 +65,8 @@ impl<'a> HashStop<'a> {
             .into_iter()
             .map(|replica_set| (replica_set, ReplicaSetShare::of(replica_set, context)))
             .collect();
-        // If an admission webhook altered the last write, the Deployment may not be paused. It
-        // would then undo every change to a ReplicaSet, so leave scaling to Kubernetes.
+        // If an admission webhook altered the last write, the Deployment may not be paused. Its
+        // controller would then undo any resize of a ReplicaSet, so scale only the Deployment.
         // Test: `scale_down_is_left_to_kubernetes_after_a_mutated_write`.
         let scaling = if mutated_write::last(context).is_some() {
             Scaling::to(limits.desired_replicas)
@@ -179,11 +179,12 @@ impl ReplicaSetShare {
     }
 }
 
-/// The state of scaling in the stored Deployment.
+/// The replica count of the existing Deployment, and the progress of its last resize.
 #[derive(Clone, Copy, Debug)]
 struct StoredScale {
     replicas: u32,
-    /// The total size to which the ReplicaSets without a ready group shrink after a scale-up.
+    /// The total replicas to which lws shrinks the ReplicaSets without a ready group, after a
+    /// scale-up has grown them.
     unready_limit: Option<u32>,
     /// Whether the Deployment is paused and Kubernetes has finished distributing its replicas over
     /// the ReplicaSets.
@@ -221,8 +222,8 @@ fn max_surge(deployment: &Deployment) -> Option<u32> {
 struct Scaling {
     /// `spec.replicas` of the Deployment.
     replicas: u32,
-    /// The next value of [`state::unready_limit`]: the total size to which the ReplicaSets without
-    /// a ready group shrink after a scale-up.
+    /// The total replicas to which lws shrinks the ReplicaSets without a ready group, after a
+    /// scale-up has grown them. Stored as [`state::unready_limit`].
     unready_limit: Option<u32>,
     shrink: Option<Shrink>,
 }
@@ -283,8 +284,9 @@ impl Scaling {
             unready_limit: stored.unready_limit,
             ..Self::to(stored.replicas)
         };
-        // Wait until Kubernetes has distributed the previous change over the ReplicaSets. Otherwise
-        // it could distribute the next change by their outdated sizes.
+        // Wait until Kubernetes has resized the ReplicaSets after the previous write. It scales
+        // them in proportion to their sizes, so outdated sizes could send replicas to the wrong
+        // revision.
         // Test: `unready_replica_set_shrinks_only_once_kubernetes_has_distributed_the_replicas`.
         if !stored.is_distributed {
             return waiting;
@@ -299,9 +301,9 @@ impl Scaling {
 }
 
 impl Shrink {
-    /// Shrinks a new ReplicaSet that serves back to `limit`, its size before a scale-up, but keeps
-    /// its ready groups. Returns `None` if it would still be the largest ReplicaSet, because
-    /// Kubernetes would give the replicas back to it.
+    /// Undoes the growth of the new revision's ReplicaSet after a scale-up. Shrinks it to `limit`,
+    /// its previous size, but not below its ready groups. Returns `None` if no old ReplicaSet would
+    /// then be larger, because Kubernetes gives the removed replicas to the largest.
     // Test: `scale_up_does_not_grow_a_new_revision_that_serves`.
     fn of_canary(shares: &[ReplicaSetShare], limit: u32) -> Option<Self> {
         let (position, new) = canary(shares)?;
@@ -329,8 +331,9 @@ impl Shrink {
             .find(|(_, share)| share.is_unready())?;
         Some(Self {
             position,
-            // Kubernetes gives the freed replicas to the largest ReplicaSet. So make this one
-            // smaller than the largest ReplicaSet that has a ready group.
+            // Kubernetes gives the removed replicas to the largest ReplicaSet, which should be one
+            // that serves. So make the unready ReplicaSet smaller than the largest with a ready
+            // group.
             // Test: `oldest_unready_replica_set_shrinks_to_below_the_largest_that_serves`.
             replicas: unready
                 .replicas

@@ -77,8 +77,8 @@ impl<'a> HashRollout<'a> {
         if grows || context.revision.template_changed {
             input.unreplaced = &[];
         }
-        // During a rollout, include `maxSurge` in the slots for groups, because a surge group can
-        // be the replacement of a terminating group.
+        // During a rollout, the set may run `maxSurge` more groups, so that many more terminating
+        // groups can get a replacement.
         // Test: `surge_slot_counts_as_vacant_only_during_a_rollout`.
         let slots = if self.baseline.is_some() || has_old_replicas(context) {
             input.max_groups
@@ -114,7 +114,8 @@ impl<'a> HashRollout<'a> {
         } else {
             None
         };
-        // A higher `minReadySeconds` is needed only during a rollout.
+        // Raise `minReadySeconds` only during a rollout, where it delays the deletion of the next
+        // old group.
         // Test: `min_ready_seconds_is_raised_until_all_pods_of_a_new_group_are_available`.
         let not_yet_available: &[&Pod] = match self.baseline {
             Some(_) => &self.not_yet_available,
@@ -197,8 +198,8 @@ impl<'a> HashRollout<'a> {
             // Test: `failed_old_group_is_replaced_while_the_deployment_is_paused`.
             usize::MAX
         } else {
-            // The Deployment does not count new groups that are ready but not yet available, so it
-            // keeps one more old group for each.
+            // For each new group that still waits for `minReadySeconds`, the Deployment keeps one
+            // more old group. So add those new groups to the minimum.
             // Test: `failed_old_group_is_replaced_while_the_new_one_is_not_available`.
             groups(self.floor).saturating_add(self.not_yet_available.len())
         };

@@ -20,35 +20,36 @@ use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::{Intent, OnError, Plan, Precondition, Reason, Step};
 use crate::status::conditions::{FAILED_CREATE, REPLICA_FAILURE, find_true};
 
-/// Seconds between retries during a rollout or while a quota is exceeded, when any exiting pod can
-/// free the missing quota.
+/// Seconds between retries during a rollout or while a quota is exceeded. The interval is short,
+/// because any pod that exits can free quota.
 // Test: `surge_group_leaves_the_quota_to_a_crashed_group`.
 const SHORT_INTERVAL: u32 = 10;
 /// Seconds between retries of a rejection that only the user can resolve.
 const INTERVAL: u32 = 60;
-/// The retry interval is multiplied for every this many waiting StatefulSets and pods, to bound the
-/// request rate.
+/// The retry interval grows with the number of waiting StatefulSets and pods, so that on average at
+/// most this many are patched per base interval.
 const OBJECTS_PER_INTERVAL: usize = 10;
 
-/// The workloads of a LeaderWorkerSet that wait for a rejected pod.
+/// The objects of a LeaderWorkerSet to annotate, so that Kubernetes retries creating their rejected
+/// pods or ResourceClaims.
 pub(crate) struct CreateRetry<'a> {
     /// The annotation that triggers a retry. Its value is the start of the current interval, so
     /// each object is patched only once per interval.
     stamp: Annotation,
     until_next: Duration,
     lacks_leaders: bool,
-    /// The worker StatefulSets that lack a pod, and the pods that lack a claim.
+    /// The worker StatefulSets that lack a pod, and the pods that lack a ResourceClaim.
     waiting: Vec<(Kind, &'a Meta)>,
-    /// The leader StatefulSet and its scaled-down leaders, which lws must delete itself. The
-    /// StatefulSet controller does not scale down while it fails to create a leader, although that
-    /// leader may need their quota.
+    /// The leader StatefulSet and its leaders beyond `replicas`, which lws must delete itself. The
+    /// StatefulSet controller does not scale down while it fails to create a leader, although the
+    /// missing leader may need their quota.
     // Test: `scaled_down_group_is_deleted_only_while_its_stateful_set_cannot_create_a_leader`.
     pub surplus: Option<(&'a StatefulSet, Vec<&'a Pod>)>,
 }
 
 impl<'a> CreateRetry<'a> {
-    /// Decides which objects must retry a rejected creation. Returns `None` unless a pod or claim
-    /// is missing and the `ReplicaFailure` condition reports a rejection.
+    /// Decides which objects must retry a rejected creation. Returns `None` unless a pod or
+    /// ResourceClaim is missing and the `ReplicaFailure` condition reports a rejection.
     pub fn decide(snapshot: &'a LwsSnapshot, now: Timestamp) -> Option<Self> {
         let (lws, shortfall) = (&*snapshot.lws, &snapshot.shortfall);
         let failure = find_true(&lws.status.conditions, REPLICA_FAILURE);

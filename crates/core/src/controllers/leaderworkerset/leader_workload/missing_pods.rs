@@ -45,7 +45,7 @@ impl MissingPods {
         }
     }
 
-    /// Iterates over the UIDs of the workloads.
+    /// Iterates over the UIDs of the StatefulSets and ReplicaSets that lack a pod.
     pub fn owners(&self) -> impl Iterator<Item = &Uid> {
         self.by_template.iter().flat_map(|(_, owners)| owners)
     }

@@ -76,8 +76,8 @@ pub(crate) fn last<'a>(context: &LwsContext<'a>) -> Option<&'a MutatedField> {
 /// needed.
 pub(crate) fn retry_delay(context: &LwsContext<'_>, now: Timestamp) -> Option<Duration> {
     let mutated = last(context)?;
-    // An admission policy may override the update strategy permanently. So do not retry while the
-    // set is `Available`, unless `replicas` was overridden.
+    // An admission policy may override the update strategy permanently, so retries would never end.
+    // While the set is `Available`, retry only if `replicas` was overridden.
     let is_available = find_true(&context.lws.status.conditions, AVAILABLE).is_some();
     if is_available && mutated.field != REPLICAS {
         return None;
@@ -91,7 +91,7 @@ pub(crate) fn is_retry_due(context: &LwsContext<'_>, now: Timestamp) -> bool {
     retry_delay(context, now) == Some(Duration::ZERO)
 }
 
-/// Returns the delay after which the LeaderWorkerSet has to be reconciled for a retry.
+/// Returns the requeue delay for retrying a write that a mutating webhook or policy altered.
 pub(crate) fn requeue_delay(context: &LwsContext<'_>, now: Timestamp) -> Option<Duration> {
     let delay = retry_delay(context, now)?;
     // If the retry happens in this reconcile, admission may alter it too, so schedule another.

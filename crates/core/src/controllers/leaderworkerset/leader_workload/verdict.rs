@@ -25,8 +25,8 @@ pub(crate) struct WorkloadVerdict<'a> {
     /// Whether applying `desired` can make Kubernetes delete groups, even with an unchanged
     /// template.
     pub removes_groups: bool,
-    /// The leaders that get a low `pod-deletion-cost` before a scale-down, so that their ReplicaSet
-    /// deletes them first.
+    /// The leaders of unneeded surge groups. They get a low `pod-deletion-cost`, so that their
+    /// ReplicaSet deletes them first when it scales down.
     pub unneeded_surge_groups: Vec<&'a Pod>,
     pub workarounds: Vec<Workaround<'a>>,
 }
@@ -64,8 +64,9 @@ impl WorkloadVerdict<'_> {
             // The LWS may just have been deleted. A new StatefulSet would be garbage collected, but
             // the PersistentVolumeClaims that it creates meanwhile would be left without an owner.
             WorkloadChange::Create => RetentionPolicy::new(&context.lws.spec).when_deleted,
-            // The LWS may just have been deleted with `--cascade=orphan`. After an adoption, the
-            // garbage collector would delete the leaders that the user meant to keep.
+            // Adopting an orphan needs a current LWS, which may just have been deleted with
+            // `--cascade=orphan`. The garbage collector would then delete the adopted workload,
+            // which the user meant to keep.
             // Test: `orphaned_deployment_is_adopted`.
             WorkloadChange::Apply(workload) if workload.meta.controller_ref.is_none() => true,
             WorkloadChange::Apply(_) => self.removes_groups || context.revision.template_changed,
@@ -160,7 +161,8 @@ pub(crate) struct WorkloadWrite {
 }
 
 impl WorkloadWrite {
-    /// Builds the record of this write, which returned `response`, decoded as `stored`.
+    /// Returns what later reconciles need to know about this write. `response` is the workload that
+    /// the API server returned, and `stored` is its decoded form.
     pub(crate) fn record(
         &self,
         stored: LeaderWorkload<'_>,

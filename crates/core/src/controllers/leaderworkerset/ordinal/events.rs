@@ -25,8 +25,8 @@ pub(super) fn updating(
     Some(Event::normal(lws, "GroupsUpdating", Action::Update, message).related(revision))
 }
 
-/// Reports the groups that a lower replica count removes. Like upstream, it also calls them surge
-/// replicas in an ordinary scale-down.
+/// Reports the groups that a lower replica count removes. As in upstream, the message calls them
+/// surge replicas even in an ordinary scale-down.
 pub(super) fn scaling_down(lws: &Lws, current: StsState, new: RolloutStep) -> Option<Event> {
     let name = &lws.key().name;
     if new.replicas >= current.replicas {

@@ -85,8 +85,8 @@ pub(crate) fn groups(
 
 /// Returns the rollout state of each group with an index below `replicas`.
 ///
-/// A group that is being recreated counts as missing, because the partition decides its next
-/// revision.
+/// A group that is being recreated is left out, because it may return on either revision, depending
+/// on the partition.
 // Test: `group_serves_only_with_a_live_leader_and_matching_workers`.
 pub(crate) fn states(groups: &[OrdinalGroup], replicas: u32) -> GroupStates {
     groups
@@ -107,9 +107,9 @@ pub(crate) fn states(groups: &[OrdinalGroup], replicas: u32) -> GroupStates {
                 may_be_serving: matches!(group.health, Health::LeaderOnlyReady | Health::Failed)
                     && !group.has_updated_leader
                     && !group.was_rolled_back,
-                // Never reclaim the capacity of a group that counts as ready here, because the
-                // rollout relies on it for `maxUnavailable`. An example is a group whose worker
-                // StatefulSet was scaled down.
+                // Never delete a ready group to free its capacity, because the rollout relies on it
+                // for `maxUnavailable`. A group can be ready although it cannot serve, for example
+                // if its worker StatefulSet was scaled down.
                 // Test: `group_that_counts_as_ready_is_not_reclaimed`.
                 must_release_capacity: group.must_release_capacity && !group.is_ready,
             };
@@ -138,8 +138,9 @@ pub(crate) fn sts_state(
         on_delete: sts.on_delete,
         is_unobserved: !sts.is_observed(),
         is_edited: is_edited(snapshot, revision_key),
-        // Surge groups can lack capacity for days. Ignore that while the old groups have only just
-        // become unready, so that one failed probe does not get an old group replaced.
+        // Report no lack of capacity while the old groups have only just become unready. Surge
+        // groups can be pending for days, and one failed probe would otherwise get an old group
+        // replaced.
         // Test: `old_group_keeps_its_nodes_during_its_first_unready_minute`.
         surge_lacks_capacity: may_replace
             && surge_lacks_capacity(snapshot, limits, revision_key)
@@ -163,8 +164,9 @@ pub(crate) fn sts_state(
 // Test: `surge_lacks_capacity_only_if_its_new_groups_lack_nodes_or_quota`.
 fn surge_lacks_capacity(snapshot: &LwsSnapshot, limits: RolloutLimits, revision_key: &str) -> bool {
     let shortages = &snapshot.shortages;
-    // A missing ResourceClaim can mean a mistyped template name rather than a lack of quota. So
-    // ignore it if another revision has been available, whose groups would otherwise be replaced.
+    // A missing ResourceClaim can mean a mistyped ResourceClaimTemplate name rather than a lack of
+    // quota. If another revision has been available, assume a typo, so that its groups are not
+    // replaced by a broken template.
     // Test: `missing_claim_of_the_surge_replaces_no_revision_that_has_been_available`.
     let may_be_mistyped = |shortage: &Shortage| {
         shortage.members.pods().any(Pod::lacks_claim)
@@ -180,11 +182,11 @@ fn surge_lacks_capacity(snapshot: &LwsSnapshot, limits: RolloutLimits, revision_
         && surge.all(|it| it.meta.label(label::REVISION) == revision_key && lacks_capacity(it))
 }
 
-/// Returns whether admission rejects a missing leader of the old template, and waiting is unlikely
-/// to help.
+/// Returns whether admission rejects the recreation of an old leader, and waiting is unlikely to
+/// help.
 ///
-/// An unreachable webhook or an exceeded quota may be temporary. In those cases, wait for the old
-/// leader if another revision has been available.
+/// An unreachable webhook or an exceeded quota may be temporary. It counts as a rejection only if
+/// no revision other than `revision_key` has ever been available.
 // Test: `only_a_lasting_rejection_moves_a_missing_leader_to_the_new_template`.
 fn rejects_old_leaders(snapshot: &LwsSnapshot, sts: &StatefulSet, revision_key: &str) -> bool {
     let (lws, status) = (&snapshot.lws, &snapshot.lws.status);
@@ -194,8 +196,8 @@ fn rejects_old_leaders(snapshot: &LwsSnapshot, sts: &StatefulSet, revision_key: 
     };
     let webhook = WebhookFailure::from_message(&failure.message);
     let may_pass = lws.exceeds_quota() || matches!(webhook, Some(WebhookFailure::CallFailed(_)));
-    // The rejected pod may be a new leader. So also require that a leader below the partition is
-    // missing.
+    // The `ReplicaFailure` condition may be about a leader of the new template. So also require a
+    // missing leader below the partition, where the old template is used.
     let partition = unsigned(effective_partition(sts).min(sts.replicas));
     let leaders = snapshot.leaders.iter();
     let existing = count(leaders.filter(|leader| leader.meta.group_index() < Some(partition)));

@@ -6,8 +6,8 @@
 //!
 //! - *Serving*: the groups that serve or may be serving.
 //! - *Kept*: the old groups, ready or not, plus the ready new groups. This count paces the
-//!   replacement of unready groups, which may only be loading. It excludes groups whose capacity is
-//!   being reclaimed.
+//!   replacement of unready groups, which may only be loading. It excludes old groups that lws
+//!   deletes to free capacity.
 //!
 //! An old group at or above the partition is *exposed*: Kubernetes may delete it at any moment, so
 //! it is in neither count. See `docs/design/rollouts.md` for an example.
@@ -45,11 +45,12 @@ pub struct StsState {
     /// Whether the StatefulSet's template changed without a new revision, as in
     /// `kubectl rollout restart`.
     pub is_edited: bool,
-    /// Whether the rollout returns to a revision that is older than those of all groups to replace.
+    /// Whether this is a rollback: the revision being rolled out is older than that of every group
+    /// it replaces.
     pub is_rollback: bool,
-    /// Whether every surge group is unschedulable or blocked by a ResourceQuota. False while all
-    /// unready old groups have [only just become unready](crate::model::recovery), because they may
-    /// recover.
+    /// Whether every surge group is unschedulable or blocked by a ResourceQuota, so that unready
+    /// old groups may be replaced without surge. Stays false while all those old groups [may still
+    /// recover](crate::model::recovery).
     pub surge_lacks_capacity: bool,
     /// Whether there are unready old groups below `spec.replicas`, and all of them [cannot
     /// serve](crate::policies::capacity::cannot_serve). False if one is merely loading or has a
@@ -108,9 +109,9 @@ impl GroupState {
     }
 }
 
-/// A lower and an upper bound on the number of serving groups. The rollout keeps both at the
-/// required minimum. So an unready group with a Ready leader is protected, but never justifies
-/// deleting a ready group.
+/// A lower and an upper bound on the number of serving groups. They differ by the unready old
+/// groups whose leader is Ready. The rollout keeps both bounds at the required minimum, so it
+/// neither deletes such groups freely nor relies on them.
 // Test: `old_group_with_a_ready_leader_is_replaced_only_within_the_limits`.
 #[derive(Clone, Copy)]
 struct ServingCounts {
@@ -210,9 +211,9 @@ pub fn replaceable(limits: RolloutLimits, applied: RolloutStep, groups: &GroupSt
     let mut above_floor = serving.at_most.saturating_sub(rollout.floor);
     let mut leader_only_ready = old(partition..replicas, |it| it.may_be_serving, above_floor);
     if on_delete {
-        // Under `OnDelete`, unready groups below the partition are replaced too. A missing group is
-        // already being replaced, so it counts against the limit. A group whose capacity a new
-        // group needs is deleted regardless of the limit.
+        // Under `OnDelete`, also replace unready groups below the partition, as many as
+        // `maxUnavailable` allows. A missing group is already being replaced, so it counts against
+        // that number. An old group that must free its nodes for a new group is always deleted.
         // Tests: `unready_old_groups_are_replaced_out_of_order`,
         // `only_a_reclaimable_group_is_replaced_below_the_floor`.
         let below = limits.user_partition.min(partition)..partition;
@@ -276,9 +277,9 @@ struct Rollout<'a> {
 impl Rollout<'_> {
     /// Returns the replicas and partition to write together with a new template.
     ///
-    /// The partition is above every existing desired group, so the write replaces none of them. It
-    /// also protects any surge groups of an interrupted rollout that are needed to satisfy
-    /// `maxUnavailable`. Added groups start on the new template.
+    /// The partition is set above every existing desired group, so that this write replaces none of
+    /// them. Surge groups of an interrupted rollout are protected only if `maxUnavailable` requires
+    /// them. Added groups start on the new template.
     fn start(self, current: StsState) -> RolloutStep {
         let desired = self.limits.desired_replicas;
         let replicas = if self.replicas < desired {
@@ -304,9 +305,9 @@ impl Rollout<'_> {
         }
     }
 
-    /// Returns whether all desired groups already have the current template, as when a rollout is
-    /// undone before it replaced any. Updating the leftover surge groups would be useless, and they
-    /// could take capacity that a failed desired group needs.
+    /// Returns whether all desired groups already have the current template, as after an early
+    /// rollback. Leftover surge groups should then be removed rather than updated, because they
+    /// could take the nodes of a failed desired group.
     // Test: `undo_removes_a_surge_group_instead_of_updating_it_unless_it_serves`.
     fn has_only_old_surge(self) -> bool {
         let desired = 0..self.limits.desired_replicas;
@@ -317,7 +318,8 @@ impl Rollout<'_> {
     /// template.
     fn advance(self, current: StsState) -> RolloutStep {
         let desired = self.limits.desired_replicas;
-        // Clamping the partition makes added groups start on the current template.
+        // Keep the partition at or below the existing replicas, so that a scale-up creates groups
+        // from the current template.
         let mut partition = current.partition.min(self.replicas);
         if current.is_edited && !current.is_unobserved {
             // After an edit such as `kubectl rollout restart`, raise the partition to protect the
@@ -331,8 +333,9 @@ impl Rollout<'_> {
         // Test: `scaling_during_a_rollout_exposes_no_further_old_group`.
         let is_scaled = self.replicas < desired || current.desired_replicas != desired;
         if is_scaled {
-            // Outside a rollout, do not keep a scaled-down group as a surge group just because
-            // other groups are unready. The next revision of a DisaggregatedSet may need its nodes.
+            // Outside a rollout, remove the unready groups of a scale-down at once, rather than
+            // keep them as surge groups. The next revision of a DisaggregatedSet may need their
+            // nodes.
             // Test: `scale_down_outside_a_rollout_leaves_no_unready_surge_group`.
             let is_rolling =
                 current.baseline.is_some() || current.replicas > current.desired_replicas;
@@ -347,8 +350,8 @@ impl Rollout<'_> {
                 ..RolloutStep::default()
             };
         }
-        // Wait until the StatefulSet controller has seen the last write. Before that, outdated
-        // leaders may look updated and be counted as serving.
+        // Change nothing until the StatefulSet controller has seen the last write. Before that, old
+        // leaders may look updated, and the rollout could delete too many groups.
         // Test: `partition_changes_only_once_the_stateful_set_is_observed`.
         if current.is_unobserved {
             return RolloutStep {
@@ -358,8 +361,8 @@ impl Rollout<'_> {
                 baseline: None,
             };
         }
-        // Choose the replicas first, so that the partition does not rely on a surge group that the
-        // same write removes.
+        // Choose the replicas before the partition, so that a surge group that this write removes
+        // is not counted as serving.
         let replicas = if self.replaces_in_place(current) {
             desired
         } else {
@@ -375,11 +378,11 @@ impl Rollout<'_> {
         }
     }
 
-    /// Returns whether a rollout with `maxUnavailable: 0` should run without surge groups for now.
-    /// Old groups that are down are then replaced on their own nodes.
+    /// Returns whether a rollout with `maxUnavailable: 0` should drop its surge groups until the
+    /// desired groups are ready. Old groups that are down are then replaced on their own nodes.
     ///
-    /// If a surge group got those nodes and began to serve, it could never be removed to free them
-    /// for the last desired group. So the surge resumes only once the desired groups are ready.
+    /// Otherwise a surge group could take those nodes. The last desired group would then lack
+    /// nodes, and `maxUnavailable: 0` would forbid removing the serving surge group.
     // Test: `unready_old_groups_are_replaced_in_place_if_the_surge_lacks_capacity`.
     fn replaces_in_place(self, current: StsState) -> bool {
         let desired = self.limits.desired_replicas;
@@ -397,9 +400,9 @@ impl Rollout<'_> {
             }) > 0
     }
 
-    /// Returns the minimum for [`Self::kept`], the number of old groups plus ready new groups.
-    /// Without surge groups, the minimum is at most `replicas - 1`. Otherwise a rollout with
-    /// `maxUnavailable: 0` could never replace an unready group.
+    /// Returns how many groups the rollout must keep, counting old groups and ready new groups
+    /// together (see [`Self::kept`]). Without surge groups, the result is at most `replicas - 1`,
+    /// so that a rollout with `maxUnavailable: 0` can still replace an unready group.
     // Test: `unready_old_groups_are_replaced_in_place_if_the_surge_lacks_capacity`.
     fn min_kept(self) -> u32 {
         if self.replicas == self.limits.desired_replicas {
@@ -437,8 +440,8 @@ impl Rollout<'_> {
         self.retain_serving(needed.min(limit), partition)
     }
 
-    /// Returns `replicas`, raised as needed to keep the surge groups without which too few groups
-    /// would serve.
+    /// Returns the lowest replica count, at least `replicas`, that removes no surge group that is
+    /// needed to keep enough groups serving.
     // Test: `surge_groups_that_the_floor_needs_stay`.
     fn retain_serving(self, replicas: u32, partition: u32) -> u32 {
         let before = self.serving(partition);
@@ -483,19 +486,20 @@ impl Rollout<'_> {
     /// Returns whether the StatefulSet needs `OnDelete`, so that lws can replace an unready old
     /// group below the partition.
     ///
-    /// That group uses up `maxUnavailable`, so the partition cannot pass the ready groups above it,
-    /// and the rollout would deadlock. Replacing the unready group first loses no serving group.
+    /// The unready group uses up `maxUnavailable`, so the ready groups above it cannot be replaced,
+    /// and the partition would never reach it. Replacing the unready group first loses no serving
+    /// group.
     // Test: `unready_old_groups_are_replaced_out_of_order`.
     fn needs_on_delete(self, partition: u32, current: StsState) -> bool {
         let user_partition = self.limits.user_partition;
-        // Do not use `OnDelete` while a leader below the user's partition is missing, because it
-        // would be recreated from the new template.
+        // A missing leader below the partition in the spec must return on the old template.
+        // `OnDelete` would recreate it from the new template, so do not use that strategy yet.
         // Test: `unready_old_groups_are_replaced_out_of_order`.
         if count_except(self.groups, 0..user_partition, |_| true) > 0 {
             return false;
         }
-        // A ready old group above the partition is not deleted while `maxUnavailable` is used up.
-        // It blocks the rollout too, so treat it as below the partition.
+        // lws does not delete a ready old group that `maxUnavailable` requires, even above the
+        // partition. So judge by the lowest partition that protects such groups.
         // Test: `unready_group_is_replaced_before_an_exposed_group_that_the_floor_needs`.
         let partition = partition.max(self.safe_partition());
         let below = || user_partition..partition;
@@ -564,8 +568,8 @@ fn count_except(
     all.saturating_sub(count(groups, indexes, matches))
 }
 
-/// Returns the first number in `range` that the monotonic predicate `accepts`, or the larger bound
-/// if there is none. Uses binary search, because the replica count can be huge.
+/// Returns the first number in `range` for which `accepts` is true, or the larger bound if there is
+/// none. `accepts` must be monotonic. Uses binary search, because the replica count can be huge.
 fn first_accepted(mut range: Range<u32>, accepts: impl Fn(u32) -> bool) -> u32 {
     while !range.is_empty() {
         let middle = range.start.midpoint(range.end);

@@ -67,7 +67,8 @@ fn desired_conditions(counts: GroupCounts, limits: RolloutLimits) -> Vec<Desired
     list
 }
 
-/// Describes the rollout of the groups at or above the partition in the spec.
+/// Describes the rollout for `progressDeadlineSeconds`. Only groups at or above the spec's
+/// partition count.
 pub(crate) fn observed_rollout(
     snapshot: &LwsSnapshot,
     input: &OrdinalStatusInput,

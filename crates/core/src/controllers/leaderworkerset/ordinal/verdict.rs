@@ -37,7 +37,7 @@ pub(crate) struct OrdinalRollout<'a> {
     /// The current rollout state of `sts`.
     current: Option<StsState>,
     stop: Option<StopCause>,
-    /// How many of `next.replicas` are surge groups for evictions.
+    /// How many of `next.replicas` are temporary groups that stand in for evicted groups.
     eviction_surge: u32,
     pub next: RolloutStep,
 }
@@ -68,8 +68,8 @@ impl<'a> OrdinalRollout<'a> {
             Some((current, _)) => stopped::next_step(limits, current, changed, &states),
             None => rollout::next_step(limits, current, changed, &states),
         };
-        // A rollout keeps its surge groups after the last old group is gone. Until it has removed
-        // them, do not let evictions change the replica count.
+        // A rollout keeps its surge groups until the last new group is ready. Until then, use the
+        // rollout's replica count, and add no replicas for evictions.
         // Test: `surge_group_stays_until_the_last_new_group_is_ready`.
         let has_surge =
             step.replicas > limits.desired_replicas && snapshot.surge_evictions.eviction_surge == 0;
@@ -79,8 +79,8 @@ impl<'a> OrdinalRollout<'a> {
             } else {
                 let mut eviction_surge =
                     eviction_surge::for_ordinal(&snapshot.surge_evictions, limits, now);
-                // If the pod cache lacks some leaders, keep the surge groups for evictions. An
-                // uncached surge group may be the only group that serves.
+                // If the pod cache lacks some leaders, do not remove the surge groups that stand in
+                // for evicted groups. An uncached surge group may be the only group that serves.
                 // Test: `ordinal_surge_group_stays_while_the_pod_cache_lacks_it`.
                 if sts.is_some_and(|sts| unsigned(sts.status.replicas) > count(groups.iter())) {
                     eviction_surge = eviction_surge.max(snapshot.surge_evictions.eviction_surge);
@@ -120,8 +120,8 @@ impl<'a> OrdinalRollout<'a> {
         let leaders = context.leader_template(pod_group);
         let template = TemplateWrite::decide(context, &leader_sts::template(&leaders), now);
         let next = match self.current {
-            // If the write repairs the pod template, raise the partition above all groups, so that
-            // the write itself replaces none.
+            // If the write repairs a pod template that differs from its revision, raise the
+            // partition above all groups. Kubernetes would otherwise start to replace them at once.
             // Test: `template_of_another_revision_is_not_relabeled_but_replaced`.
             Some(current) if template.restores() => RolloutStep {
                 partition: self.next.partition.max(current.replicas),
@@ -181,8 +181,9 @@ impl<'a> OrdinalRollout<'a> {
     /// Returns the writes that lws must make because the StatefulSet controller would not make
     /// progress.
     ///
-    /// That controller waits while leaders are unready or cannot be created, even if they need the
-    /// nodes of old or scaled-down groups. It also never updates a leader below the partition.
+    /// That controller deletes no old or scaled-down leader while another leader is unready or
+    /// cannot be created. Yet the blocked leader may need their nodes. The controller also never
+    /// updates a leader below the partition.
     // Tests: `leader_below_the_partition_is_deleted_only_under_on_delete`,
     // `exposed_leader_is_deleted_while_the_stateful_set_waits_for_a_terminating_one`.
     fn workarounds(
@@ -217,7 +218,8 @@ impl<'a> OrdinalRollout<'a> {
         let ready = leaders
             .clone()
             .filter(|leader| leader.is_running_and_ready());
-        // While all leaders are ready, the StatefulSet controller makes progress by itself.
+        // While all leaders are ready, the StatefulSet controller replaces old leaders by itself,
+        // so lws deletes none.
         // Test: `old_leader_above_the_partition_is_deleted_only_while_a_leader_is_unready`.
         if !sts.on_delete && i32::try_from(ready.count()) == Ok(sts.replicas) {
             return Vec::new();
@@ -253,7 +255,8 @@ impl<'a> OrdinalRollout<'a> {
         {
             on_update.push(scaled_while_stopped(lws, cause));
         }
-        // Only a lower partition under `RollingUpdate` makes Kubernetes update groups.
+        // Report groups as updating only if Kubernetes will replace them, which requires a lowered
+        // partition under `RollingUpdate`.
         if !context.revision.template_changed && !current.on_delete && self.stop.is_none() {
             on_update.extend(events::updating(
                 lws,

@@ -3,12 +3,12 @@
 //!
 //! With `whenDeleted: Delete`, the LWS owns the claims, and the garbage collector deletes them.
 //!
-//! With `whenScaled: Delete`, the claims of desired groups are annotated with the LWS's UID. Only
-//! annotated claims are deleted once their group is gone. Other claims may have been retained by an
-//! earlier policy or LWS, or belong to a surge group.
+//! With `whenScaled: Delete`, the claims of groups below `replicas` are annotated with the LWS's
+//! UID. Only annotated claims are deleted once their group is gone. Other claims may have been
+//! retained by an earlier policy or LWS, or belong to a surge group.
 //!
-//! A DisaggregatedSet scales down and deletes its child LWSs in every rollout. So for a child, the
-//! policy follows the DisaggregatedSet, which then owns the claims.
+//! A DisaggregatedSet scales down and deletes its LWSs in every rollout. So their claims follow the
+//! scaling and deletion of the DisaggregatedSet instead, which also becomes the owner.
 // Tests: `adopts_and_deletes_only_claims_that_this_lws_used`,
 // `claims_of_a_child_follow_the_policy_of_its_role`.
 
@@ -201,8 +201,9 @@ fn update(lws: &Lws, retention: &Retention, claim: &VolumeClaim, should_annotate
 // Test: `claim_is_deleted_only_once_nothing_wants_or_runs_its_group`.
 fn is_scaled_down(snapshot: &LwsSnapshot, running: &BTreeSet<u32>, group: u32) -> bool {
     let excludes = |replicas: i32| i64::from(group) >= i64::from(replicas);
-    // For the child of a DisaggregatedSet, also check the `initial-replicas` annotation. A rollout
-    // lowers the child's `replicas`, but only a real scale-down lowers that annotation.
+    // If the LWS belongs to a DisaggregatedSet, the group must also be beyond the
+    // `initial-replicas` annotation. A rollout lowers `replicas` too, but only a real scale-down
+    // lowers the annotation.
     // Test: `claim_is_deleted_only_once_nothing_wants_or_runs_its_group`.
     let meta = &snapshot.lws.meta;
     let role_excludes = meta.ds_key().is_none()
@@ -230,8 +231,8 @@ pub(crate) fn keep_templates(
 ) -> Option<Event> {
     let templates = lws.spec.leader_worker_template.claim_templates();
     let stored_templates = stored.unpack_claim_templates();
-    // Also keep the stored templates if they have labels, for example from a webhook. The
-    // comparison ignores labels, but they are immutable too.
+    // Also keep the stored claim templates if they have labels, for example from a webhook.
+    // `is_current` ignores labels, but the API server would reject a write that drops them.
     // Test: `claim_labels_stay_only_in_a_leader_stateful_set_that_has_them`.
     let has_labels = stored_templates
         .iter()
@@ -261,8 +262,9 @@ pub(crate) fn keep_templates(
     ))
 }
 
-/// Returns a copy of the LWS with the immutable claim templates of the existing leader StatefulSet.
-/// A dry run of that copy rejects mounts of claim templates that were added later.
+/// Returns a copy of the LWS with the `volumeClaimTemplates` of its existing leader StatefulSet,
+/// which are immutable. A dry run of the copy thus fails if a leader mounts a claim template that
+/// the StatefulSet lacks.
 // Test: `dry_run_has_no_volume_for_a_claim_template_that_leaders_lack`.
 pub(crate) fn with_stored_templates(snapshot: &LwsSnapshot) -> Lws {
     let mut lws = Lws::clone(&snapshot.lws);

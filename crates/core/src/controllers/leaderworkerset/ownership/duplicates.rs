@@ -77,8 +77,8 @@ fn leaders(snapshot: &LwsSnapshot) -> Option<Duplicate<'_>> {
     if !meta.is_controlled_by(&lws.meta.uid) || !runs_leaders || meta.is_terminating() {
         return None;
     }
-    // Keep ready duplicates until enough of the set's own groups are ready. Services select the
-    // duplicates too, so they may be the only groups that serve.
+    // Keep a duplicate workload with ready leaders until `replicas` groups of the correct workload
+    // are ready. Services select the duplicate's pods too, which may be the only ones that serve.
     // Test: `duplicates_stay_while_the_set_needs_them`.
     let ready = own_leaders(snapshot).filter(|leader| is_ready(snapshot, leader));
     if ready_leaders > 0 && count(ready) < unsigned(lws.spec.replicas()) {
@@ -93,8 +93,9 @@ fn workers<'a>(snapshot: &'a LwsSnapshot, leader: &Pod) -> Option<Duplicate<'a>>
         return None;
     }
     let duplicate = worker_sts(snapshot, leader, name)?;
-    // While the group's own workers are missing or unready, the duplicates stay, because the leader
-    // may be serving with them. Test: `duplicates_stay_while_the_set_needs_them`.
+    // Keep the duplicate workers until the group's real workers are ready, because the leader may
+    // be serving with the duplicates.
+    // Test: `duplicates_stay_while_the_set_needs_them`.
     if !worker_sts(snapshot, leader, hostname)?.is_ready() {
         return None;
     }

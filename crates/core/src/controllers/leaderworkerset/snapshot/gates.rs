@@ -32,10 +32,11 @@ pub struct GateSnapshot {
     /// The state that limits how many new groups of a rollout start at once, if such a limit
     /// applies.
     pub order: Option<StartOrder>,
-    /// Whether a ResourceQuota rejects a pod of a group that is allowed to start.
+    /// Whether a ResourceQuota rejects a pod of a group whose turn to start has come in the
+    /// rollout.
     pub(crate) is_quota_needed: bool,
-    /// Whether lws deleted a group of this set to reclaim capacity, and a quota in the namespace is
-    /// still exceeded.
+    /// Whether lws deleted a group of this set to free its capacity for other groups, and a
+    /// ResourceQuota in the namespace is still exceeded.
     pub(crate) has_reclaimed_quota: bool,
 }
 
@@ -91,10 +92,10 @@ fn has_old_workers(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
             .any(|pod| is_worker(lws, &pod.meta) && will_be_removed(pod, leader, cache))
 }
 
-/// Returns whether a worker with the index of `leader` is about to be removed.
+/// Returns whether `worker`, which has the group index of `leader`, is about to be removed.
 ///
-/// An orphaned or restored worker is normally adopted instead, so the leader must not wait for its
-/// removal. The exception is a worker in the gang of another leader.
+/// An ownerless worker, for example from a backup, is normally adopted and stays. It is removed
+/// only if it belongs to the gang or ComputeDomain of another leader.
 fn will_be_removed(worker: &Pod, leader: &Pod, cache: &Cache) -> bool {
     if worker.meta.is_terminating() {
         return true;
@@ -105,7 +106,7 @@ fn will_be_removed(worker: &Pod, leader: &Pod, cache: &Cache) -> bool {
             let sts = cache.stateful_set_by_uid(&owner.uid);
             owner.kind == "StatefulSet" && sts.is_none_or(|sts| is_leftover(sts, leader))
         }
-        // This controller deletes an orphan of another gang or ComputeDomain.
+        // lws deletes an ownerless worker whose gang or ComputeDomain differs from the leader's.
         None => {
             state::workload_name(&worker.meta) != state::workload_name(&leader.meta)
                 || compute_domain::name(&worker.meta) != compute_domain::name(&leader.meta)

@@ -21,15 +21,16 @@ const MAX_NAMED_NODES: usize = 3;
 pub struct NodeLoss {
     /// The lost nodes that have a pod of the LeaderWorkerSet.
     nodes: BTreeSet<Box<str>>,
-    /// Whether a group with a pod on a lost node has not been replaced. A terminating pod of a Hash
-    /// set does not count, because its replacement does not wait for it.
+    /// Whether a group with a pod on a lost node has yet to be replaced. With
+    /// `groupIdentity: Hash`, terminating pods are ignored, because a replacement group can start
+    /// while they exist.
     pub(crate) has_unreplaced_group: bool,
     /// Whether the Node objects of all lost nodes were deleted.
     are_nodes_deleted: bool,
     /// Whether most nodes of the cluster are lost.
     is_cluster_wide: bool,
-    /// The state of the nodes that a replacement could use. It explains why a group stays on its
-    /// lost node.
+    /// The state of the nodes on which a replacement group could run. The `NodeLost` message uses
+    /// it to explain why a group stays on its lost node.
     pool: PoolState,
 }
 

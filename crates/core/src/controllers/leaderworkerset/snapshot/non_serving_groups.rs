@@ -27,7 +27,8 @@ struct RetirementCandidate {
     is_down_for_good: bool,
     /// Whether a group of the current revision waits for capacity that this group occupies.
     occupies_needed_capacity: bool,
-    /// Until when a rollout expects the group to recover, because it has only just become unready.
+    /// If the group has only just become unready, the time until which a rollout expects it to
+    /// recover.
     newly_unready_until: Option<Timestamp>,
 }
 
@@ -69,8 +70,8 @@ impl NonServingGroups {
         Self(entries.collect())
     }
 
-    /// Returns whether unready old groups exist below the index `desired`, and all of them cannot
-    /// serve and have an unready leader. `revision` is the new revision.
+    /// Returns whether there are unready old groups below the index `desired`, and each of them is
+    /// unable to serve and has an unready leader. A group is old if its revision is not `revision`.
     pub(crate) fn are_all_down_for_good(&self, revision: &str, desired: u32) -> bool {
         let is_desired =
             |group: &&RetirementCandidate| group.leader.meta.group_index() < Some(desired);
@@ -85,8 +86,7 @@ impl NonServingGroups {
         groups.peek().is_some() && groups.all(|group| group.newly_unready_until > Some(now))
     }
 
-    /// Returns the delay until the time to recover ends for the next group that just became
-    /// unready.
+    /// Returns the delay until the next newly unready group is no longer expected to recover.
     pub(crate) fn requeue_after(&self, now: Timestamp) -> Option<Duration> {
         until_next(self.0.iter().filter_map(|it| it.newly_unready_until), now)
     }
@@ -97,8 +97,8 @@ impl NonServingGroups {
     }
 
     /// Returns the leaders of the old groups that cannot serve and occupy capacity that a group of
-    /// `revision` needs. If the user rolled back from a group's revision, it is enough that the
-    /// group stays unready.
+    /// `revision` needs. A group of a `rolled_back` revision counts as unable to serve once it has
+    /// been unready for a while.
     // Tests: `rollback_removes_failed_groups_for_a_restored_one_that_lacks_capacity`,
     // `failed_probe_does_not_let_a_pending_rollback_take_the_last_group`.
     pub(crate) fn reclaimable(

@@ -12,7 +12,8 @@ use crate::model::{Ds, Kind, Lws, Meta};
 #[derive(Clone, Debug, PartialEq)]
 pub struct Retention {
     pub(crate) policy: RetentionPolicy,
-    /// The DisaggregatedSet that the policy refers to, if the LWS is a child.
+    /// The DisaggregatedSet that owns the LWS, if any. `whenDeleted` and `whenScaled` then refer to
+    /// the DisaggregatedSet.
     pub(crate) parent: Option<Arc<Ds>>,
 }
 

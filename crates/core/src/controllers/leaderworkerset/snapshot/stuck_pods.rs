@@ -42,12 +42,12 @@ impl StuckPods {
                 continue;
             };
             let reported_at = if cache.lost_node_of(pod).is_some() || pod.awaits_only_dependents() {
-                // Do not report the pod: `NodeLost` already names its node, or it is a leader that
-                // only waits for its workers.
+                // Do not report a pod on a lost node, which `NodeLost` covers, or a leader that
+                // only waits for its workers to terminate.
                 None
             } else if pod.is_held_by_finalizer() {
                 // A queueing system may hold each pod with a finalizer until the whole group has
-                // exited. So report the pod only once the whole group is overdue.
+                // exited. So report the pod only once every pod of its group should have exited.
                 group_ends
                     .get(pod.meta.label(label::GROUP_INDEX))
                     .copied()
@@ -108,9 +108,9 @@ impl StuckPods {
     }
 }
 
-/// Returns when the pod's termination would be overdue with its full grace period. The API server
-/// shortens `deletionTimestamp` by that period once the containers have exited, so this adds it
-/// back.
+/// Returns the time at which a terminating pod is overdue: one minute after its original grace
+/// period ends. Once the containers have exited, the API server subtracts the grace period from
+/// `deletionTimestamp`, so this adds it back.
 fn originally_overdue_at(pod: &Pod) -> Option<Timestamp> {
     if pod.awaits_only_finalizers {
         return pod.overdue_at()?.checked_add(pod.grace_period()).ok();

@@ -23,9 +23,9 @@ use crate::model::Pod;
 #[derive(Clone, Debug, PartialEq)]
 pub struct StartOrder {
     template: NewTemplate,
-    /// How many old groups the rollout has removed, and thus how many new groups may start at once.
-    /// Groups that a scale-up adds start one at a time, unless the partition is reached or
-    /// `scaleUpDuringRollout` is `Immediate`.
+    /// How many new groups may start without waiting for each other: normally one for each old
+    /// group that the rollout has removed. Includes the groups of a scale-up if the rollout has
+    /// reached its partition, or with `scaleUpDuringRollout: Immediate`.
     freed: u32,
     /// The number of Ordinal indexes that had a group before the rollout, and so already have
     /// volumes.
@@ -34,18 +34,19 @@ pub struct StartOrder {
     started: StartedGroups,
     /// The PodGroups of the started groups that are not scheduled yet.
     pending_gangs: BTreeSet<Box<str>>,
-    /// In a DisaggregatedSet, the maximum number of started groups, and the other role that imposes
-    /// this limit.
+    /// In a DisaggregatedSet, how many new groups may start before they would take the capacity of
+    /// another role, and the name of that role.
     role_limit: Option<(u32, Box<str>)>,
 }
 
 /// The limit that keeps the next group of a rollout from starting.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum OrderLimit {
-    /// The freed capacity is used up, and an earlier new group is not scheduled yet.
+    /// The group must wait until the previously started new groups are scheduled, because the
+    /// capacity of the removed old groups is used up.
     EarlierGroup,
-    /// The group could take capacity that the named role of its DisaggregatedSet frees for its own
-    /// groups.
+    /// The group must wait because it could take capacity that the named role of its
+    /// DisaggregatedSet needs.
     Role(Box<str>),
 }
 
@@ -55,8 +56,8 @@ impl StartOrder {
         // Two kinds of leader start without waiting:
         //
         // - A leader with an old template, because it restores a group that has already served.
-        // - A leader with another controller's scheduling gate, because that queue admits whole
-        //   groups.
+        // - A leader with the scheduling gate of a queue such as Kueue, because the queue admits
+        //   whole groups.
         //
         // Tests: `failed_group_recovers_ahead_of_the_new_groups_that_wait`,
         // `leader_with_a_foreign_gate_neither_waits_for_the_order_nor_takes_freed_capacity`.
@@ -85,8 +86,8 @@ impl StartOrder {
         if self.started.total() < self.freed {
             return Ok(());
         }
-        // Beyond the freed capacity, allow only one pending group at a time. Two pending groups
-        // could split the capacity that is freed next, and neither would start.
+        // Once the capacity of the removed old groups is used up, allow only one pending group at a
+        // time. Two could each get part of the next free nodes, and neither would become ready.
         if self.started.pending > 0 {
             return Err(OrderLimit::EarlierGroup);
         }
@@ -98,14 +99,14 @@ impl StartOrder {
         }
     }
 
-    /// Returns whether `leader` may use freed capacity ahead of started groups that are
-    /// unschedulable because of a volume. For example, a group's volumes may tie it to other nodes.
-    /// Waiting for that group would leave the capacity unused.
+    /// Returns whether `leader` may start although an earlier group is unschedulable because of a
+    /// volume. That group's volumes may tie it to other nodes, so waiting for it would leave the
+    /// nodes of removed old groups unused.
     // Test: `freed_capacity_does_not_wait_for_a_group_that_lacks_a_volume`.
     fn may_overtake_groups_without_volumes(&self, leader: &Pod) -> bool {
-        // Only an index that existed before the rollout may go ahead, because the capacity was
-        // freed for it. The new child of a DisaggregatedSet has no such index, so any Ordinal group
-        // may.
+        // Only an index that existed before the rollout may skip the wait, because its own old
+        // group freed the nodes. A new LeaderWorkerSet of a DisaggregatedSet has no such index, so
+        // any of its Ordinal groups may skip the wait.
         // Test: `freed_capacity_of_a_role_does_not_wait_for_a_group_that_cannot_use_it`.
         let is_entitled = match self.reused_indexes {
             0 => !leader.is_hash(),

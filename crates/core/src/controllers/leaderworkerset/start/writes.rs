@@ -17,8 +17,8 @@ use crate::plan::{OnError, Plan, Step};
 use crate::resources::affinity::colocation_topology;
 use crate::status::conditions::has_been_available;
 
-/// How old a gated leader must be before an event reports its wait, and the interval between
-/// checks. Shorter waits are routine, and not worth a request.
+/// How long a leader must wait at its scheduling gate before an event reports it, and the requeue
+/// delay while it waits. Shorter waits are routine.
 const NOTICEABLE_WAIT: Duration = Duration::from_secs(5);
 
 /// Adds the gate removals for `starts` to the plan, and the events for leaders that wait.
@@ -75,8 +75,8 @@ fn wastes_quota(snapshot: &LwsSnapshot, leader: &Pod, reason: &WaitReason, now: 
     let mut stateful_sets = snapshot.stateful_sets.values();
     let is_needed = match reason {
         WaitReason::Order(_) => snapshot.gates.is_quota_needed,
-        // Delete only a leader whose recreation the webhook denies: one with the revision of a
-        // reclaimed group. Any other leader would be recreated at once.
+        // Delete the leader only if the pod webhook will deny its recreation, or it would return at
+        // once. The webhook denies the revisions of the groups that lws deleted to free quota.
         WaitReason::Reclaimed => {
             let mut reclaimed = reclaims::in_round(&snapshot.lws, now);
             snapshot.gates.has_reclaimed_quota

@@ -1,8 +1,8 @@
 //! Derives `status.everAvailableRevisions`: the revisions that [have had an available
 //! group](crate::model::Lws::was_ever_available).
 //!
-//! The list is stored, because the current pods cannot tell. For example, a bad node may keep the
-//! only group of a set down.
+//! The list is stored, because the current pods do not show whether a revision once served.
+//! For example, the only group of a healthy revision may be down because of a bad node.
 
 use std::collections::BTreeSet;
 
@@ -43,8 +43,8 @@ pub(super) fn list(snapshot: &LwsSnapshot, current: &str, now: Timestamp) -> Vec
 /// Returns whether to drop the spec's revision from `status.everAvailableRevisions`, given that it
 /// has no available group now.
 ///
-/// The image of an earlier revision may have been deleted since its groups were available. So drop
-/// the revision if it is failing, or if a rollback to it begins while all groups serve.
+/// A revision that once worked may no longer start, for example if its image was deleted. So drop
+/// the revision if it is failing, or if a rollback to it would replace groups that all serve.
 // Test: `earlier_revision_counts_as_new_if_it_fails_or_replaces_one_that_serves`.
 fn must_become_available_again(
     snapshot: &LwsSnapshot,

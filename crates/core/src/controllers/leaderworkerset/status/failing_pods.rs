@@ -59,9 +59,10 @@ pub(super) fn report(
     report_problem(lws, PODS_FAILING, Action::Wait, detail, conditions, now)
 }
 
-/// Returns the failing revision to report, with advice for the user. That is either a new revision
-/// whose groups lws may delete, or an old revision whose failed groups keep restarting instead of
-/// being updated.
+/// Returns the failing revision to report, with advice for the user. It is one of:
+///
+/// - The new revision `key`, if it has never been available and lws may delete its groups.
+/// - An old revision whose failed groups keep restarting instead of being updated.
 fn failing_revision<'a>(
     snapshot: &LwsSnapshot,
     summary: &StatusSummary,
@@ -94,8 +95,8 @@ fn failing_revision<'a>(
 ///
 /// A group is recreated after its first crash, so its pods never show `CrashLoopBackOff`.
 ///
-/// A ready Ordinal surge group can keep the set available while a desired group crashes. So ignore
-/// that surge group, and count crashes from the start of the surge eviction.
+/// With `groupIdentity: Ordinal`, a temporary group added for an eviction can keep the set
+/// available while a regular group crashes. Crashes then count from the start of the eviction.
 // Test: `ordinal_surge_group_does_not_hide_the_crashes_of_a_desired_group`.
 fn crash_loop(
     snapshot: &LwsSnapshot,

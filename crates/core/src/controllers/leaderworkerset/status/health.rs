@@ -77,8 +77,8 @@ pub(super) fn diagnose(
             *condition = PROGRESSING;
         }
     }
-    // Report a group that exceeded its restart limit as `Stalled`, unless a rejected template
-    // already is the reason or the set is available without that group.
+    // Report a group that exceeded its restart limit as `Stalled`. Skip this if a rejected template
+    // already stalls the set, or if the set is available without the group.
     if summary.stalled.is_none() && summary.is_degraded && !summary.conditions.contains(&AVAILABLE)
     {
         summary.stalled = exhausted(snapshot, revision_key, summary.desired);
@@ -99,7 +99,8 @@ fn blocking_domain(snapshot: &LwsSnapshot) -> Option<ConditionDetail> {
 /// Lists the leaders of the unready groups, for the status message. Empty for a new set, in which
 /// no group is expected to be ready yet.
 ///
-/// Old groups come first, because an updated group may only be loading.
+/// Old groups come first, because an updated group may be unready only because it is still
+/// starting.
 fn awaited_groups(snapshot: &LwsSnapshot, revision_key: &str) -> Vec<Arc<str>> {
     let (updated, old): (Vec<_>, Vec<_>) = snapshot
         .leaders
@@ -149,11 +150,11 @@ pub(super) fn facts<'a>(
     }
 }
 
-/// Returns whether the set is a child of a DisaggregatedSet that is starting its first groups: none
+/// Returns whether the set belongs to a DisaggregatedSet and is starting its first groups: no group
 /// has failed, and all were created after `Available` last changed.
 ///
-/// `Available` alone cannot tell, because a child is created with 0 replicas and is thus available
-/// before it has served.
+/// A DisaggregatedSet creates its sets with 0 replicas, so they have been `Available` even if they
+/// have never served.
 fn is_new_child(snapshot: &LwsSnapshot, status: &LeaderWorkerSetStatus) -> bool {
     let changed_at = availability(&status.conditions).map(|it| it.last_transition_time.0);
     let is_new = |leader: &Arc<Pod>| leader.meta.creation_timestamp >= changed_at;
@@ -223,7 +224,8 @@ pub(super) fn set_conditions(
     now: Timestamp,
 ) {
     // Reset `QuotaExceeded` if its transition time comes from a wrong clock. A DisaggregatedSet
-    // releases capacity only once this condition is a minute old.
+    // frees quota only once this condition is a minute old, so a time in the future would delay
+    // that.
     conditions.retain(|it| {
         it.type_ != QUOTA_EXCEEDED || !clock::is_implausible(it.last_transition_time.0, now)
     });

@@ -28,8 +28,8 @@ pub(super) enum WorkloadResult<'a> {
     NoResponse,
     /// The desired object was created or applied.
     Written(&'a Value),
-    /// The create failed because this object already exists. Its content may differ from the
-    /// desired object.
+    /// The create request failed, because the workload already exists. Holds the existing object,
+    /// which may differ from the desired one.
     Found(&'a Value),
 }
 

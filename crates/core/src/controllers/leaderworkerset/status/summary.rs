@@ -48,8 +48,8 @@ pub(crate) struct StatusSummary {
     pub awaited: Vec<Arc<str>>,
     /// The reason and message of the `SurgeEviction` condition.
     pub surge_eviction: Option<(&'static str, String)>,
-    /// Whether the set is available only because a surge group serves in place of a desired Ordinal
-    /// group.
+    /// Whether the set is available only because a temporary group, added for an eviction, serves
+    /// in place of a regular Ordinal group.
     pub relies_on_surge_group: bool,
     /// Whether lws has refused the eviction of an available group, and the client may still retry.
     pub has_waiting_eviction: bool,
@@ -62,8 +62,8 @@ pub(crate) struct StatusSummary {
 }
 
 impl StatusSummary {
-    /// Reports a rollout that waits for a surge eviction as `Progressing`. `UpdateInProgress` is
-    /// not set, because it would cause the eviction's surge group to be removed.
+    /// Reports a rollout as `Progressing` while it waits for an eviction to get its replacement
+    /// group. `UpdateInProgress` is not set, because lws would then remove that replacement group.
     // Test: `new_template_waits_for_a_surge_eviction_without_a_deadline`.
     pub fn await_surge_eviction(&mut self) {
         self.awaits_surge_eviction = true;
@@ -72,15 +72,17 @@ impl StatusSummary {
         self.conditions.insert(0, PROGRESSING);
     }
 
-    /// Returns `cause`, unless its pod is old and a running rollout is going to replace it. After a
-    /// user has corrected a template, the status thus describes the new revision.
+    /// Returns `cause`, unless its pod has an old revision and an active rollout is going to
+    /// replace the pod. So once a user has fixed a template, the status no longer reports the old
+    /// problem.
     pub fn current<'a>(&self, cause: Option<&'a PodCause>) -> Option<&'a PodCause> {
         let is_stopped = self.is_paused || self.awaits_surge_eviction || self.stalled.is_some();
         cause.filter(|it| !it.is_outdated || is_stopped)
     }
 
     /// Returns the reason and message to report if the rollout has exceeded its progress deadline.
-    /// The message includes any unschedulable groups, because it replaces the message about them.
+    /// The message also describes any unschedulable groups, because it overwrites the
+    /// `GroupUnschedulable` message.
     pub fn missed_deadline(&self, lws: &Lws, now: Timestamp) -> Option<ConditionDetail> {
         let deadline = lws.spec.progress_deadline_seconds;
         let missed = exceeded(self.progress.as_ref(), deadline, now)?;

@@ -38,8 +38,8 @@ pub(super) fn summarize(
     let has_enough_available = count(updated) >= summary.desired.max(1)
         && !summary.is_degraded
         && !summary.conditions.contains(&UPDATING);
-    // The counts include a surge group for a while after the workload was scaled down. Keep
-    // reporting the eviction until they match the spec.
+    // After an eviction, the replica counts include its temporary replacement group for a while.
+    // Keep reporting the eviction until the counts equal `spec.replicas`.
     let is_settled = summary.conditions.contains(&AVAILABLE)
         && [summary.replicas, summary.ready, summary.updated] == [desired; 3];
     let is_finishing = surge_evictions.eviction_surge > 0
@@ -55,8 +55,8 @@ pub(super) fn summarize(
     let scheduling = summary.causes.scheduling.as_ref();
     let lacks_claim = scheduling.is_some_and(|pod| matches!(pod.cause, Cause::Claim(_)));
     let (reason, mut message) = match oldest {
-        // Also name a desired group that is down. It uses up any PodDisruptionBudget of the user,
-        // so the eviction could wait forever.
+        // Also name any group below `replicas` that is down. It counts against the user's own
+        // PodDisruptionBudget, which could block the eviction forever.
         // Test: `drain_that_a_pending_index_holds_up_is_reported`.
         Some((reason, message)) => match describe_serving_surge_group(surge_evictions, now) {
             Some(cause) if has_waiting_eviction && !lacks_claim => {
@@ -107,8 +107,9 @@ fn describe(
     if group.has_drain_ended && surge_evictions.eviction_surge == 0 {
         return None;
     }
-    // A terminating group needs no report unless it was evicted without a replacement after the
-    // wait. That eviction can happen before any reconcile has reported the timeout.
+    // Report a terminating group only if its wait for a replacement timed out, and the set now
+    // lacks available groups. The eviction can happen before any reconcile has reported that
+    // timeout.
     if group.leader.meta.is_terminating()
         && (is_waiting || count(surge_evictions.available(now)) >= surge_evictions.desired)
     {
@@ -175,7 +176,8 @@ fn is_down(surge_evictions: &SurgeEvictions) -> bool {
             .all(|it| it.available_at.is_none())
 }
 
-/// Describes the last phase of a surge eviction, when no eviction is waiting any more.
+/// Describes the time after an eviction has stopped waiting, until the set is back at
+/// `spec.replicas` groups.
 // Test: `end_of_a_surge_eviction_says_what_serves_and_why`.
 fn describe_end(surge_evictions: &SurgeEvictions, now: Timestamp) -> String {
     if is_down(surge_evictions) {
@@ -203,8 +205,8 @@ fn describe_end(surge_evictions: &SurgeEvictions, now: Timestamp) -> String {
     }
 }
 
-/// Says why a surge group serves in place of a desired Ordinal group, or returns `None` if none
-/// does.
+/// Says why a temporary group, added for an eviction, serves in place of a regular Ordinal group.
+/// Returns `None` if none does.
 fn describe_serving_surge_group(
     surge_evictions: &SurgeEvictions,
     now: Timestamp,

@@ -151,7 +151,8 @@ fn set_unschedulable(
 }
 
 /// Sets `Available`, `Progressing` and `UpdateInProgress` to false if they are stored but not in
-/// `current`. Each keeps its reason, unless that names a problem that is now over.
+/// `current`. Each keeps its reason, except that a reason about unschedulable groups or a missed
+/// deadline is reset.
 fn clear_others(conditions: &mut [Condition], current: &[DesiredCondition], now: Timestamp) {
     for condition in conditions {
         let message = match condition.type_.as_str() {

@@ -1,8 +1,8 @@
 //! Keeps the old revision when a [stopped](StopCause) (paused or stalled) rollout is scaled to 0.
 //!
-//! Without replicas, a StatefulSet or Deployment regards its rollout as complete, and would create
-//! all later leaders from the new template. So the write that removes the last groups also restores
-//! the old template. The new template is written again after the next scale-up.
+//! Without replicas, a StatefulSet or Deployment regards its rollout as complete. The next scale-up
+//! would then run only the new, possibly broken template. So the write that removes the last groups
+//! also restores the old template. The new template is written again after the next scale-up.
 // Test: `stopped_rollout_keeps_the_old_template_through_0_replicas`.
 
 use jiff::Timestamp;
@@ -35,8 +35,8 @@ fn revision_to_keep<'a>(context: &LwsContext<'a>) -> Option<&'a str> {
     if context.limits.desired_replicas == 0 {
         return Some(serving_revision(context).unwrap_or(stored));
     }
-    // If no ReplicaSet has been scaled up yet, keep the stored template. A paused Deployment would
-    // give all replicas to the ReplicaSet of whichever template it has.
+    // During a scale-up from 0, keep the Deployment's current template until a ReplicaSet has
+    // replicas. Otherwise the paused Deployment would give all replicas to the new revision.
     let has_replicas = snapshot.replica_sets.values().any(|it| it.replicas > 0);
     if context.kind == Kind::Deployment && !has_replicas {
         return Some(stored);

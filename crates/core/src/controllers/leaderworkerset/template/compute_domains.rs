@@ -13,11 +13,11 @@ use crate::model::state::compute_domain;
 use crate::model::{CompactMap, ComputeDomain, Lws, Meta};
 use crate::resources::compute_domain::needs_domain;
 
-/// Returns whether the annotation that requests ComputeDomains is *dormant*: it was set under an
-/// earlier controller that ignored it. It then takes effect only with the next new revision, so
-/// that an upgrade restarts no pod.
+/// Returns whether the annotation that requests ComputeDomains is *dormant*: it was set while an
+/// earlier controller ran, which ignored it. A dormant annotation takes effect only with the next
+/// new revision, so that upgrading the controller restarts no pod.
 ///
-/// The sign is that the workload has the annotation, but its revision does not record it.
+/// It is dormant if the workload has it, but the workload's revision has no ComputeDomains.
 pub(crate) fn is_dormant(snapshot: &LwsSnapshot, workload: LeaderWorkload<'_>) -> bool {
     let lws = &snapshot.lws.meta;
     let key = workload.meta.label(label::REVISION);
@@ -54,8 +54,9 @@ pub(crate) fn prefix_of(
     prefix(&snapshot.lws, running)
 }
 
-/// Returns the name prefix for the ComputeDomains of `lws`. If the `running` leaders have a prefix,
-/// it is kept. A new prefix depends on the LWS's UID, so it would restart adopted leaders.
+/// Returns the name prefix for the ComputeDomains of `lws`. A prefix in `running`, the annotations
+/// of existing leaders, is kept. New prefixes depend on the LWS's UID, so a recreated LWS would
+/// otherwise restart the leaders that it adopts.
 pub(crate) fn prefix(lws: &Lws, running: Option<&CompactMap>) -> Option<String> {
     if let Some(annotations) = running
         && let Some(stored) = compute_domain::prefix(annotations)

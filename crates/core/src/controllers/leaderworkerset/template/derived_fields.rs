@@ -1,8 +1,8 @@
 //! Sets the pod template fields whose defaults depend on other fields, such as `imagePullPolicy`.
 //!
-//! No client owns a defaulted value, so server-side apply keeps it when the source field changes.
-//! After a rollback, the stored template would then differ from that of the remaining groups, and
-//! Kubernetes would restart them.
+//! No client owns a defaulted value, so server-side apply keeps it even if, for example, the image
+//! tag changes. After a rollback, the stored template would then differ from that of the old
+//! groups, and Kubernetes would restart them.
 //!
 //! All other defaults of a pod template are constants.
 
@@ -25,8 +25,8 @@ const SERVICE_ACCOUNT: [&str; 2] = ["serviceAccountName", "serviceAccount"];
 /// Sets each omitted pull policy in `template` to its default, if that default differs from the one
 /// in the `previous` template.
 ///
-/// Otherwise the stored policy is left alone, even if it is not the default, so that a rollback
-/// finds it unchanged.
+/// If the default is the same, the policy stays omitted. The workload then keeps its stored policy,
+/// so that a rollback restores exactly the old template.
 pub(super) fn default_pull_policies(previous: &Value, template: &mut Value) {
     for (list, holder, image, policy) in IMAGES {
         let default_of = |item: &Value| {

@@ -28,7 +28,8 @@ use crate::revision::normalize;
 pub struct LwsHistoryEntry {
     /// The ControllerRevision, with its number and change cause.
     pub revision: Arc<Revision>,
-    /// The live spec with the fields that this revision stores.
+    /// The current spec, with the fields that this revision stores reverted to their values in the
+    /// revision.
     pub spec: LeaderWorkerSetSpec,
     /// Whether the live spec matches this revision. No entry matches while a new template is
     /// rejected, or while its rollout waits for an eviction.
@@ -65,8 +66,8 @@ pub fn entries(
         .filter_map(entry)
         .collect();
     entries.sort_by_key(|entry| entry.revision.number);
-    // Compare the request for ComputeDomains only if some matching revision agrees with it.
-    // Otherwise the request has not taken effect yet, and is ignored.
+    // Among the revisions that match the spec, prefer those that also match its ComputeDomain
+    // annotation. If none does, the annotation has not taken effect yet, and is ignored.
     let has_same_domains =
         |entry: &LwsHistoryEntry| entry.revision.has_compute_domains() == is_per_group(&lws.meta);
     if entries
@@ -150,7 +151,8 @@ pub fn undo_patch(lws: &Lws, entry: &LwsHistoryEntry) -> Patch {
     if stored.iter().next().is_none() {
         patch.push(add(["metadata", "annotations"], Map::new()));
     }
-    // Copy the resource version on the server, because a status write may have changed it since
+    // Record the current resource version in an annotation, by which the webhook recognizes an
+    // undo. Let the API server copy the version, because a status write may have changed it since
     // `lws` was read.
     patch.push(PatchOperation::Copy(CopyOperation {
         from: PointerBuf::from_tokens(["metadata", "resourceVersion"]),

@@ -39,7 +39,7 @@ pub struct NewRevision {
     pub number: i64,
     /// The `data` field: the parts of the spec whose change starts a rollout.
     pub data: Value,
-    /// The reason, which selects the message of the event.
+    /// Why the revision is created, for the `CreatingRevision` event.
     pub reason: RevisionReason,
 }
 
@@ -57,7 +57,8 @@ pub enum RevisionObject {
 pub struct CurrentRevision {
     /// The [key](Revision::key) that identifies the revision on workloads and pods.
     pub key: String,
-    /// Whether the leader StatefulSet or Deployment still has a different template.
+    /// Whether the leader StatefulSet or Deployment has yet to be updated to this revision's
+    /// template.
     pub template_changed: bool,
     /// The existing or planned ControllerRevision.
     pub object: RevisionObject,
@@ -110,11 +111,12 @@ pub fn current(
             object: RevisionObject::Existing(stored.clone()),
         };
     }
-    // In a rollback, reuse the key of the matching earlier revision, so that its remaining groups
-    // do not restart. That key differs from the hash of the spec if the revision was serialized
-    // differently.
+    // In a rollback, reuse the key of the earlier revision that equals the spec, so that its
+    // remaining groups do not restart. That key differs from the hash of the spec if the revision
+    // was serialized differently.
     //
-    // If the placement has changed, skip revisions that do not record their placement.
+    // If `placementPolicy` has changed, skip revisions that may have been stored without that
+    // field.
     let earlier = revisions
         .iter()
         .filter(|revision| revision.meta.is_controlled_by(&lws.meta.uid))
@@ -149,8 +151,9 @@ impl DesiredData {
             })
     }
 
-    /// Returns the newest revision that is equivalent to the spec. Leaders of a deleted StatefulSet
-    /// or Deployment may still run with its key, which can differ from the hash of the spec.
+    /// Returns the newest revision that is equivalent to the spec. Reusing its key, which can
+    /// differ from the spec's hash, avoids restarting leaders that outlived their StatefulSet or
+    /// Deployment.
     fn newest_equivalent<'a>(
         &self,
         lws: &Lws,
@@ -235,12 +238,12 @@ impl DesiredData {
 /// revisions of the `leaders` it rolls back. Revisions are compared by creation time, because a
 /// restored revision gets a new number.
 ///
-/// For example, with revisions A, B and C created in that order, a return to A from leaders of B
-/// and C is a rollback. A return to B beside a leader of A rolls back only C.
+/// For example, take revisions A, B and C, created in that order. If B and C are running, an update
+/// to A is a rollback. If A and C are running, an update to B is not, but it rolls back C.
 ///
 /// A normal rollout waits for unready new groups, because the new revision may be faulty. In a
-/// rollback, the old groups are the faulty ones, and may occupy the nodes that restored groups
-/// need. So a rollback does not wait if only the restored revision has ready groups, or if a
+/// rollback, the groups being replaced are the faulty ones, and may occupy the nodes that restored
+/// groups need. So a rollback does not wait if only the restored revision has ready groups, or if a
 /// restored group lacks capacity.
 pub(crate) fn rollback<'a>(
     lws: &Lws,

@@ -24,16 +24,17 @@ pub(crate) enum TemplateSource {
     /// The old template of a paused or stalled rollout, so that a scale-up from 0 replicas starts
     /// old groups.
     OldAtZeroReplicas(StopCause),
-    /// The template of the [stable revision](crate::policies::capacity::StableRevision) (the last
-    /// one that was available), because it needs another group while the spec's revision is
-    /// failing.
+    /// The template of the [last available revision](crate::policies::capacity::StableRevision). It
+    /// is used to start another group while the spec's revision is failing.
     Stable,
-    /// The previous template, because the rollout waits until an eviction has its replacement.
+    /// The previous template, because the rollout waits until a group that is being evicted has a
+    /// replacement.
     PreviousDuringEviction {
-        /// The delay after which the wait can end without a change of any object.
+        /// The delay after which the rollout may stop waiting for the eviction, even if no object
+        /// changes.
         recheck_after: Duration,
     },
-    /// The previous template, because the API server rejects that of the spec.
+    /// The previous template, because the API server rejected the new template in a dry run.
     PreviousBecauseRejected {
         /// Whether only an edit can end the rejection, so that the dry run is not repeated.
         is_permanent: bool,
@@ -81,8 +82,8 @@ impl SelectedTemplate {
         let mut context = LwsContext::new(self.reverted.as_ref()?).ok()?;
         match self.source {
             TemplateSource::OldAtZeroReplicas(cause) => context.kept_stop = Some(cause),
-            // Ignore a pause while the stable template is restored. Otherwise the pause would keep
-            // the failing groups from being replaced.
+            // Ignore a pause while falling back to the last available revision. Otherwise the pause
+            // would keep the failing groups from being replaced.
             TemplateSource::Stable => context.is_paused = false,
             _ => {}
         }
@@ -114,14 +115,15 @@ fn old_at_zero_replicas(context: &LwsContext<'_>, now: Timestamp) -> Option<Sele
     )
 }
 
-/// Selects the template of the last available revision, if that revision needs another group while
-/// the new one is failing. That removes the failing groups, and frees their nodes and indexes.
-/// Afterwards the rollout begins again, which shows whether the fault has ended.
+/// Falls back to the template of the last available revision, if that revision needs another group
+/// while the new revision is failing. The fallback removes the failing groups, which frees their
+/// nodes and indexes. Afterwards, the rollout is tried again.
 fn stable(context: &LwsContext<'_>, now: Timestamp) -> Option<SelectedTemplate> {
     let snapshot = context.snapshot;
     let stable = snapshot.stable.as_ref()?;
-    // For a missing group, wait until the failure has lasted a while, so that one failed image pull
-    // undoes nothing. For an eviction, restore the old template at once.
+    // If an old group is missing, fall back only once the new revision has been failing for a
+    // while, not after one failed image pull. If an eviction needs a replacement group, fall back
+    // at once.
     let is_needed = (stable.lacks_groups && stable.due_at <= now)
         || snapshot.surge_evictions.needs_surge_group(now);
     let has_ended = stable.ends_at.is_some_and(|time| time <= now);

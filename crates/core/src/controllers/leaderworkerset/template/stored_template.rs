@@ -38,7 +38,8 @@ pub(crate) enum TemplateWrite {
     Replace,
     /// Store the desired template again, because another client has changed its values.
     Revert,
-    /// Add what the stored template lacks, and accept what mutating webhooks make of the result.
+    /// Add the fields that the stored template lacks, and accept any changes that mutating webhooks
+    /// make in this write.
     Complete,
     /// Keep the stored template. If other webhooks change it during this write, the lws webhook
     /// undoes that.
@@ -145,9 +146,9 @@ impl TemplateWrite {
     }
 }
 
-/// Returns the leader template as the user wrote it, from the revision of `workload`. It has the
-/// original image tags, from which the API server derived its defaults before any webhook pinned
-/// them.
+/// Returns the leader template as the user wrote it, from the revision of `workload`. Unlike the
+/// stored template, it has the image tags that determined the default pull policies, even if a
+/// webhook has pinned them to digests.
 fn submitted_template(context: &LwsContext<'_>, workload: LeaderWorkload<'_>) -> Option<Value> {
     let (lws, key) = (context.lws, workload.meta.label(label::REVISION));
     let revision = stored_revisions::by_key(&context.snapshot.revisions, &lws.meta.uid, key)?;
@@ -175,12 +176,12 @@ pub(crate) fn stored_hash(context: &LwsContext<'_>, workload: LeaderWorkload<'_>
     }
 }
 
-/// Returns whether admission denied the last write. If so, the next write lets webhooks mutate the
-/// template, because a new admission policy may require that mutation.
+/// Returns whether admission denied the last write of the leader workload. If so, the next write
+/// lets webhooks mutate the template, because a new admission policy may require that mutation.
 ///
-/// This happens only once per generation of the spec, because a webhook that changes every write
-/// would cause a loop. A denial for an earlier generation is ignored, because the user may have
-/// removed its cause.
+/// Mutation is allowed only once per generation of the spec, because a webhook that changes every
+/// write would cause a loop. A denial for an earlier generation is ignored, because the user may
+/// have removed its cause.
 fn was_last_write_denied(context: &LwsContext<'_>, workload: LeaderWorkload<'_>) -> bool {
     let Some(reported) = &context.snapshot.reported_write else {
         return false;
@@ -277,11 +278,11 @@ fn lacks_field(name: &str, stored: &Value, desired: &Value) -> bool {
     }
 }
 
-/// Overwrites each value in `desired` with the corresponding value in `stored`. `name` is the field
-/// that holds both.
+/// Overwrites each value in `desired` with the corresponding value in `stored`. `name` is the name
+/// of the field that they are values of.
 ///
-/// Applying all of `stored` would be simpler, but would take ownership of injected fields, which
-/// the next revision would then remove.
+/// Applying all of `stored` instead would make lws own the fields that webhooks injected, and the
+/// apply of the next revision would remove them.
 fn adopt_values(name: &str, stored: &Value, desired: &mut Value) {
     match (desired, merge_key(name)) {
         (Value::Object(fields), _) => {

@@ -27,8 +27,8 @@ pub(crate) fn is_needed(context: &LwsContext<'_>) -> bool {
     if context.revision.template_changed {
         return true;
     }
-    // A recreated StatefulSet or Deployment adopts orphaned leaders and replaces those of other
-    // revisions, so that needs a dry run too.
+    // A missing StatefulSet or Deployment also needs a dry run if leaders of another revision
+    // remain, because the recreated workload would adopt and replace them.
     matches!(context.workload, WorkloadOwnership::Missing)
         && context.snapshot.leaders.iter().any(|leader| {
             !leader.meta.is_terminating()
@@ -68,8 +68,9 @@ pub(crate) fn with_template_of(snapshot: &LwsSnapshot, key: &str) -> Option<LwsS
     let revision = by_key(&snapshot.revisions, &lws.meta.uid, key)?;
     let mut spec = restore(lws, revision).ok()?;
     spec.placement_policy = placement_of(lws, revision, Some(workload.template_annotations));
-    // Keep the rollout limits that are already in effect. Those in the spec are meant for the new
-    // template, and must not update more groups to the previous one, which may be a canary.
+    // Keep the partition or rollout limits that the workload has now. Those in the spec are meant
+    // for the new template. They could roll the reverted template, which may be a canary, out to
+    // more groups.
     let strategy = spec.rollout_strategy.get_or_insert_default();
     let limits = strategy
         .rolling_update_configuration
@@ -81,8 +82,9 @@ pub(crate) fn with_template_of(snapshot: &LwsSnapshot, key: &str) -> Option<LwsS
         }
         GroupIdentity::Hash => *limits = stored_limits(snapshot.deployment.as_deref()?)?,
     }
-    // Also revert the annotation that requests ComputeDomains. If the workload got it without a
-    // matching revision, it would look like a leftover of an earlier controller and be ignored.
+    // Also revert the annotation that requests ComputeDomains. If a workload has that annotation
+    // but its revision does not, lws assumes that an earlier controller ignored the request, and
+    // creates no ComputeDomains.
     let has_domains = revision.has_compute_domains()
         || (workload.meta.label(label::REVISION) == key && is_per_group(workload.meta));
     Some(LwsSnapshot {
@@ -94,8 +96,9 @@ pub(crate) fn with_template_of(snapshot: &LwsSnapshot, key: &str) -> Option<LwsS
     })
 }
 
-/// Returns the user's `maxUnavailable` and `maxSurge` from which a Deployment was built. Subtracts
-/// the groups added during the rollout, which lws had added to `maxUnavailable`.
+/// Recovers the user's `maxUnavailable` and `maxSurge` from a Deployment. After a scale-up during a
+/// rollout, lws raises the Deployment's `maxUnavailable` by the number of added groups, so this
+/// subtracts that number.
 fn stored_limits(deployment: &Deployment) -> Option<RollingUpdateConfiguration> {
     let stored = deployment.strategy.get("rollingUpdate")?;
     let mut limits = RollingUpdateConfiguration::deserialize(stored).ok()?;

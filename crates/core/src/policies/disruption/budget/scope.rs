@@ -19,8 +19,8 @@ use crate::resources::group_size;
 /// The maximum number of LeaderWorkerSets and groups that a selector lists. The cache drops a
 /// selector that has more than 1,000 terms.
 const MAX_LISTED: usize = 900;
-/// The maximum number of serving groups that a budget's selector lists. A larger set nearly always
-/// has a starting group, and would rewrite a long list for each start.
+/// The maximum number of serving groups that a budget's selector lists. In a larger set, some group
+/// is nearly always starting, so lws would constantly rewrite a long list.
 // Test: `large_set_lists_the_groups_that_do_not_serve`.
 const MAX_SERVING_LISTED: usize = 100;
 
@@ -95,14 +95,13 @@ impl BudgetScope {
     }
 
     /// Returns the spec of the budget for `replicas` desired groups, or `None` for a malformed
-    /// policy. The budget selects these `members` of each group, except where `is_excluded` leaves
-    /// the group to a user's budget.
+    /// policy. The budget selects these `members` of each group, but omits the groups for which
+    /// `is_excluded` is true.
     ///
-    /// `minAvailable` is the number of groups that must keep serving, plus a
-    /// [reserve](KeyedGroup::reserve) for each selected group (usually its number of workers). Each
-    /// serving group then allows one more disruption, and no other group allows any, even if the
-    /// budget is stale. For example, 4 groups of 2 pods with `maxUnavailable: 1` need 3 + 4 = 7
-    /// pods.
+    /// `minAvailable` is the number of groups that must keep serving, plus [the
+    /// workers](KeyedGroup::reserve) of all selected groups. So in effect only the leaders of
+    /// serving groups count, even if the budget is stale. For example, 4 groups of 2 pods with
+    /// `maxUnavailable: 1` need 3 leaders + 4 workers = 7 pods.
     // Test: `stale_budget_never_allows_more_than_the_policy_and_a_current_one_no_less`.
     pub fn spec(
         &self,
@@ -115,8 +114,8 @@ impl BudgetScope {
         let released: BTreeSet<_> = released.map(|it| it.meta.label(label::GROUP_KEY)).collect();
         let is_released =
             |it: &KeyedGroup| it.listable_key().is_some_and(|it| released.contains(it));
-        // A released group may be evicted regardless of the budget, so it does not count as
-        // serving.
+        // A released group is exempt from the budget, so that its slice can move to another
+        // topology domain. Do not count it as serving.
         let is_serving = |group: &KeyedGroup| group.is_serving() && !is_released(group);
         let min_groups = budget_spec::min_available(&self.policy, replicas)?;
         let is_open = count(self.groups.iter().filter(|group| is_serving(group))) > min_groups;
@@ -138,8 +137,8 @@ impl BudgetScope {
         // disruption.
         // Test: `open_budget_allows_no_more_when_the_workers_of_a_replacement_become_ready`.
         let groups = if is_open
-            // If the policy lets all groups go, the budget refuses nothing, so listing groups would
-            // only cause writes.
+            // If the policy allows all groups to be evicted, list none in the selector, because
+            // that would only cause needless updates.
             // Test: `budget_that_needs_no_group_keeps_no_pod_and_lists_no_group`.
             && min_groups > 0
             && expects_groups
@@ -153,8 +152,9 @@ impl BudgetScope {
             // Test: `budget_selects_the_pods_that_users_budgets_leave`.
             let excluded = self.groups.iter().filter(|group| is_excluded(group));
             // Also omit the groups that would block an eviction that the policy allows. That
-            // includes groups released from the budget to leave their topology domain, whose
-            // leaders stay ready. Skip this if the policy lets all groups go.
+            // includes released groups, which must be evicted although they are ready, so that
+            // their slice can move to another topology domain. Skip this if the policy allows all
+            // groups to be evicted.
             // Tests: `budget_that_needs_no_group_keeps_no_pod_and_lists_no_group`,
             // `released_group_is_left_out_although_its_leader_has_the_readiness_gate`.
             let obstructing = self.groups.iter().filter(|group| {
@@ -206,16 +206,16 @@ impl BudgetScope {
         if group.is_serving() {
             return false;
         }
-        // If the budget selected this group, its unready pods would use up the disruption that is
-        // meant for a serving group.
+        // If the budget selected this group, its unready workers would count as disruptions, and
+        // would block the eviction of a serving group.
         // Test: `large_set_lists_the_groups_that_do_not_serve`.
         if is_open {
             return group.reserve(members, false) > 0;
         }
-        // A budget that allows no disruption refuses to evict the healthy pods of this group. That
-        // is harmless if the webhook evicts the leader instead, and the `group-ready` readiness
-        // gate keeps the leader unready. But if lws's budget selects only workers, a user's budget
-        // may refuse to evict the leader too.
+        // The budget allows no disruption, so the healthy pods of this broken group could block a
+        // drain. Normally, the webhook evicts the unready leader instead, because a budget does not
+        // protect an unready pod. If the webhook cannot do so, for example because a user's budget
+        // protects the leader, leave the group out of the selector.
         // Tests: `broken_group_is_left_out_of_a_closed_budget_if_no_gate_lets_it_go`,
         // `broken_group_is_left_out_of_a_closed_budget_if_the_user_has_one_for_the_leaders`.
         let recreates_groups = |lws: &Arc<Lws>| lws.spec.leader_worker_template.recreates_groups();
@@ -267,8 +267,8 @@ impl KeyedGroup {
 
     /// Returns whether the group [is serving](crate::model::Health::is_serving).
     ///
-    /// A worker that is unready only because of an ignored container counts as ready. Its leader
-    /// stays ready too, so the budget would otherwise allow no eviction, not even of this group.
+    /// A worker counts as ready if `failurePolicy` ignores all its unready containers. Otherwise,
+    /// that worker could make the budget refuse every eviction, even that of its own group.
     // Tests: `group_that_waits_to_be_recreated_takes_the_disruption`,
     // `group_counts_as_whole_while_only_an_ignored_container_of_a_worker_is_down`.
     fn is_serving(&self) -> bool {

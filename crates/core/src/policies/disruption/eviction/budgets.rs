@@ -14,10 +14,11 @@ use crate::resources::string_map;
 pub(super) enum Counting<'a> {
     /// Evict the leader in place of the requested pod.
     Leader,
-    /// Evict the leader first, and then the requested pod, whose own budget is less strict.
+    /// Evict the leader first, and then the requested pod, so that the budgets of both count the
+    /// eviction. The leader's budget is the stricter one.
     LeaderThenPod,
-    /// Evict only the requested pod. Either its budget may be stricter than the leader's, or a
-    /// user's budget may refuse to evict a leader that does not serve.
+    /// Evict only the requested pod, and not its leader. This applies if the pod's budget may be
+    /// stricter than the leader's, or if a user's budget protects a leader that does not serve.
     Pod,
     /// Refuse the eviction. The named budget selects another pod of the group, and allows no
     /// disruption.
@@ -76,8 +77,8 @@ impl<'a> Budgets<'a> {
             }
             _ => selector.matches(|key| labels.of_pod(member, key)),
         };
-        // No budget counts the eviction of an unready leader, so that eviction cannot take the
-        // place of a worker's.
+        // A budget does not count the eviction of an unready leader. Evicting that leader in place
+        // of a worker would therefore bypass the worker's budget.
         // Test: `budget_of_the_user_counts_every_eviction_of_a_worker_that_it_selects`.
         let counts_leader =
             |selector: &PodSelector| group.leader.ready && selects(selector, &group.leader);

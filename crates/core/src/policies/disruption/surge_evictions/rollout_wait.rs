@@ -1,8 +1,8 @@
-//! Delays the start of a rollout until a surge eviction has finished, if its surge group is
+//! Delays the start of a rollout while an eviction uses a replacement (surge) group that is already
 //! scheduled.
 //!
-//! The rollout would remove the surge group. If a bad revision then took the freed nodes, the
-//! evicted group would find none.
+//! The rollout would remove the surge group. If a bad revision then took that group's nodes, the
+//! evicted group could not be scheduled again.
 // Test: `bad_rollout_begins_after_the_surge_eviction`.
 
 use std::time::Duration;
@@ -17,16 +17,17 @@ use crate::model::recovery::ROLLOUT_TOLERANCE;
 use crate::status::conditions::{PROGRESSING, STALLED, UPDATE_IN_PROGRESS, find, find_true};
 
 impl SurgeEvictions {
-    /// Returns how long a new template must wait for a surge eviction before the next check, or
-    /// `None` if its rollout may begin. `conditions` belong to the set that has the new template.
+    /// Returns the delay until the next check, if a rollout must wait for an eviction that has a
+    /// surge group. Returns `None` if the rollout may begin. `conditions` belong to the set that
+    /// has the new template.
     // Test: `rollout_waits_only_for_a_surge_eviction_whose_surge_group_is_scheduled`.
     pub(crate) fn rollout_wait(
         &self,
         conditions: &[Condition],
         now: Timestamp,
     ) -> Option<Duration> {
-        // Stop waiting once the surge group's revision has been failing for a minute, because the
-        // new template may repair it.
+        // Stop delaying the rollout once the surge group's revision has been failing for a minute,
+        // because the new template may be the fix.
         // Test: `fix_replaces_a_surge_group_that_cannot_start`.
         let wait_ends_at = self
             .failing_since
@@ -41,8 +42,8 @@ impl SurgeEvictions {
         Some(recheck.map_or(expiry, |delay| delay.min(expiry)))
     }
 
-    /// Returns whether a surge eviction may delay a rollout that has not begun. It may not if no
-    /// group serves or the set is stalled, because the new template may repair the set.
+    /// Returns whether an eviction's surge group may delay the start of a rollout. There is no
+    /// delay if no group serves or the set is stalled, because the new template may be the fix.
     fn may_delay(&self, conditions: &[Condition], now: Timestamp) -> bool {
         let has_surge_group = self.eviction_surge > 0 && !self.wait.is_zero();
         // A group that has only just become unready still counts as serving.
@@ -53,8 +54,9 @@ impl SurgeEvictions {
         has_surge_group && !self.is_rolling && is_serving && !is_stalled
     }
 
-    /// Returns the delay until a surge eviction expires that began before the template changed at
-    /// `changed_at`. Later ones are ignored, or a node upgrade could delay a rollout for hours.
+    /// Returns the time left until the oldest eviction request expires. Ignores requests made after
+    /// the template changed at `changed_at`, because successive drains could otherwise delay a
+    /// rollout for hours.
     // Test: `later_surge_eviction_does_not_extend_the_wait_of_a_rollout`.
     fn until_expiry(&self, changed_at: Timestamp, now: Timestamp) -> Option<Duration> {
         let lifetime = self.wait + self.expiry_delay();
@@ -69,9 +71,9 @@ impl SurgeEvictions {
     /// Estimates when the new template was applied, from the transition times of the set's
     /// `conditions`. Returns `None` if they do not show the change yet.
     ///
-    /// A new template turns `Progressing` true, which a surge eviction does not. After a failed
-    /// rollout, `Progressing` is already true, but `UpdateInProgress` turns false when the wait
-    /// begins. So the later of the two transitions counts.
+    /// Normally, the new template turns `Progressing` true. After a failed rollout, `Progressing`
+    /// is already true, but `UpdateInProgress` turns false when lws delays the new rollout. So the
+    /// later transition counts.
     // Test: `tag_is_corrected_while_the_surge_group_loads`.
     fn template_changed_at(&self, conditions: &[Condition]) -> Option<Timestamp> {
         if self.is_beside_failed_rollout {
@@ -99,9 +101,9 @@ impl SurgeEvictions {
             .find_map(|group| group.marked_at)
     }
 
-    /// Returns when the oldest scheduled surge group was created, if an evicted Ordinal index has
-    /// yet to become available again. That time stands in for the eviction request, whose
-    /// annotation was deleted with the old leader.
+    /// Returns the creation time of the oldest scheduled surge group, while an evicted Ordinal
+    /// group has yet to become available again. This approximates the time of the eviction request,
+    /// which was lost with the evicted leader's annotation.
     fn oldest_surge_group(&self, now: Timestamp) -> Option<Timestamp> {
         let not_awaited = self.groups.iter().filter(|group| {
             group.index < Some(self.desired)

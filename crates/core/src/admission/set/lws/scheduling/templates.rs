@@ -22,7 +22,8 @@ pub(super) fn check(lws: &LwsView<'_>, configs: &[PodGroupConfig], errors: &mut 
             errors.forbidden(PATH, "pod templates must not set schedulingGroup");
         }
     }
-    // The PodGroup reserves claims for its pods, so the pods must reference the same claims.
+    // A PodGroup reserves ResourceClaims for its pods, so their template must reference the same
+    // claims.
     for config in configs {
         let template = match config.scope {
             CoveredPods::Leader => leader,

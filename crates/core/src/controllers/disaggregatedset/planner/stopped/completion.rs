@@ -51,7 +51,8 @@ impl<'a> Completion<'a> {
         self.empty_roles.contains(&role)
     }
 
-    /// Returns each revision's next replicas of a role that the old revision gets back.
+    /// Returns each revision's next replicas of a `role` that is scaled up from 0 in the old
+    /// revision.
     ///
     /// The new revision shrinks first, and the old revision grows in the next reconcile. This
     /// respects `maxSurge` if a write fails, and frees capacity on a full cluster.
@@ -96,14 +97,15 @@ impl<'a> Completion<'a> {
         desired + self.slice.limits.get(role).map_or(0, |it| it.max_surge)
     }
 
-    /// Returns how many groups the new revision keeps of a role that the old revision gets back.
+    /// Returns how many groups of `role` the new revision keeps when the old revision scales that
+    /// role up from 0.
     fn kept(&self, role: usize) -> u64 {
         let needed = self.needed_for_target_recovery(role);
         if self.slice.awaits_target {
             return needed;
         }
-        // The new revision is not known to be failing, so shrink it only enough for one old group
-        // to fit within `maxSurge`.
+        // The new revision is not known to be failing, so remove only as many of its groups as one
+        // old group needs to fit within `maxSurge`.
         // Test: `paused_target_gives_up_at_most_one_group_while_its_router_is_down`.
         let below_ceiling = self.ceiling(role).saturating_sub(1);
         needed.max(self.target_replicas(role).min(below_ceiling))
@@ -117,22 +119,22 @@ impl<'a> Completion<'a> {
             return 0;
         };
         let counts = target.role(role).unwrap_or_default();
-        // If another new role has no ready group, that role will show when the revision recovers.
-        // This role may then be scaled to 0.
+        // If another new role has no ready group, watching that role is enough to notice a
+        // recovery. The new revision may then do without groups of `role`.
         let fails_elsewhere = self.slice.required_roles(target).any(|other| {
             let counts = target.role(other).unwrap_or_default();
             !self.adds(other) && counts.replicas > 0 && counts.ready == 0
         });
-        // If the old revision's full size is 0, the role's new groups come from a scale-up and
-        // replaced no old group.
+        // True if the old revision never ran this role, so that its new groups replaced no old
+        // ones.
         let is_scale_up = self.old.role(role).unwrap_or_default().baseline() == 0;
         if fails_elsewhere && (is_scale_up || counts.committed > 0) {
             0
         } else if is_scale_up {
             counts.replicas.min(1)
         } else {
-            // Keep all groups, because they may still be starting, and the other new roles may be
-            // waiting for them.
+            // Keep the role's new groups. They may still be starting, and the other new roles may
+            // need them to become ready.
             counts.replicas
         }
     }

@@ -4,8 +4,8 @@
 use crate::controllers::disaggregatedset::planner::state::ReplicaCounts;
 use crate::model::serving::revision_serves;
 
-/// The revisions of a slice whose rollout is stopped. In the per-role lists, each sub-role counts
-/// as a role.
+/// The revisions of a slice whose rollout is stopped, for example by a pause. In the per-role
+/// lists, each sub-role counts as a role.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RunningSlice {
     /// Desired replicas; `None` for a role that was removed from the spec.
@@ -45,8 +45,8 @@ impl RunningSlice {
         revision.serves_with(self.required_roles(revision))
     }
 
-    /// Checks whether the last replica change of every role has been observed. Until then, it is
-    /// unknown which groups serve.
+    /// Checks whether every StatefulSet or Deployment has observed its last replica change. Until
+    /// then, it is unknown which groups serve.
     // Test: `scale_down_waits_until_the_last_write_is_observed`.
     pub fn is_observed(&self) -> bool {
         let mut counts = self.revisions.iter().flat_map(|r| r.roles.iter().flatten());
@@ -69,8 +69,8 @@ impl RunningSlice {
         self.old_revisions().all(|old| old.role(role).is_none())
     }
 
-    /// Returns how many groups an added role should have now. The role may be a rename, so it grows
-    /// only in proportion to how far the removed roles have shrunk.
+    /// Returns how many groups a role that the update adds should have now. It may be a removed
+    /// role under a new name, so it grows only in proportion as the removed roles shrink.
     // Test: `renamed_role_keeps_its_groups_and_its_new_name_grows_only_in_proportion`.
     fn added_role_size(&self, desired: u64) -> u64 {
         let mut share = desired;

@@ -20,8 +20,8 @@ pub(crate) fn next_step(
     template_changed: bool,
     groups: &GroupStates,
 ) -> RolloutStep {
-    // Count groups that were added while the rollout was stopped among those that it must preserve
-    // when it resumes.
+    // Raise the baseline (the group count from which `maxUnavailable` is subtracted) to the number
+    // of ready groups. Otherwise resuming could replace all the groups of a scale-up at once.
     let ready = count(groups, 0..u32::MAX, |group| group.is_ready);
     let recorded = current.baseline.unwrap_or(current.desired_replicas);
     let baseline = limits.raise_baseline(recorded, ready);
@@ -86,8 +86,8 @@ impl StoppedRollout<'_> {
         if current.desired_replicas == desired {
             return rollout.replicas.max(desired);
         }
-        // Unready new groups must not count towards the desired replicas. So add groups, up to
-        // `maxSurge`, to make up for them.
+        // Make up for unready groups of the new revision by adding old groups, up to `maxSurge`, so
+        // that the desired number of groups can serve.
         // Test: `stalled_rollout_replaces_nothing_and_adds_old_groups`.
         let needed = if adds_new {
             desired
@@ -119,8 +119,8 @@ impl StoppedRollout<'_> {
         let groups = self.rollout.groups;
         let existing = replicas.min(self.rollout.replicas);
         let current = self.current.partition.min(existing);
-        // Until the StatefulSet controller has seen the last write, outdated leaders may look
-        // updated, so the partition is not lowered.
+        // Do not lower the partition until the StatefulSet controller has seen the last write.
+        // Before that, old leaders may look updated, and a lower partition would replace them.
         // Test: `partition_stays_until_the_stateful_set_is_observed`.
         let lowest = if self.current.is_unobserved {
             current

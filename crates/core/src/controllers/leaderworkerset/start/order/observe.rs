@@ -96,8 +96,8 @@ impl RolloutScope {
         let (workload, has_surge_indexes) = match identity {
             GroupIdentity::Ordinal => {
                 let sts = cache.stateful_set(lws.key())?;
-                // Surge groups that were added for an eviction do not indicate a rollout. Ignore
-                // them, so that they do not delay the restart of a failed group.
+                // Extra replicas that replace groups before an eviction do not indicate a rollout.
+                // Counting them as one could make a failed group wait its turn to restart.
                 // Test: `surge_groups_of_an_eviction_delay_no_recovery`.
                 let is_surge_eviction = state::surge_eviction_replicas(&sts.meta) > 0;
                 (
@@ -108,16 +108,16 @@ impl RolloutScope {
             GroupIdentity::Hash => (&cache.deployment(lws.key())?.meta, false),
         };
         let old = template.old_groups(lws, cache);
-        // Keep ordering the starts until the surge groups are gone too, because they could still
-        // take the capacity of a desired group.
+        // After the last old group is gone, surge groups can still take the nodes of a desired
+        // group. So limit how many groups start at once until the surge groups are gone too.
         // Test: `surge_indexes_keep_their_order_after_the_last_old_group`.
         if old == 0 && !has_surge_indexes {
             return None;
         }
         let size = match state::rollout_baseline(workload) {
             Some(baseline) if old > limits.user_partition => baseline.min(limits.desired_replicas),
-            // A rollout can stay at the user's partition for days. So let the groups of a scale-up
-            // start at once in that state.
+            // A rollout can stay at the partition in the spec for days. In that state, let the
+            // groups of a scale-up start together rather than one at a time.
             // Test: `scale_up_does_not_wait_for_a_rollout_that_has_reached_its_partition`.
             _ => limits.desired_replicas,
         };
@@ -157,8 +157,8 @@ impl RolloutScope {
     }
 }
 
-/// Counts the groups of `child` for which the `old` children of the same role have already freed
-/// capacity.
+/// Returns how many groups of `child`, the new LeaderWorkerSet of a role, can use the capacity
+/// freed by scaling down the role's `old` LeaderWorkerSets.
 fn freed_by_role(child: &Lws, old: &[&Lws], cache: &Cache) -> u32 {
     let role = child.meta.label(ds_label::ROLE);
     let replaced = || {
@@ -176,21 +176,22 @@ fn freed_by_role(child: &Lws, old: &[&Lws], cache: &Cache) -> u32 {
     size.saturating_sub(remaining)
 }
 
-/// Returns whether a new child of a DisaggregatedSet still needs capacity for its groups. A child
-/// whose groups are all ready needs none, because it may be waiting for another role to catch up.
+/// Returns whether `child`, the new LeaderWorkerSet of a role, still needs capacity. It needs none
+/// while all its current replicas are ready, because its next scale-up may be waiting for another
+/// role.
 // Test: `role_waits_neither_for_one_that_is_ready_nor_for_another_slice`.
 fn needs_capacity(child: &Lws, old: &[&Lws], cache: &Cache) -> bool {
     match child.spec.replicas() {
-        // A child at 0 replicas needs capacity if its role has already freed some, because it is
-        // about to be scaled up.
+        // If the role's old groups are already being removed, `child` is about to be scaled up from
+        // 0, and will need their capacity.
         // Test: `role_leaves_the_capacity_of_one_that_has_yet_to_be_scaled_up`.
         0 => freed_by_role(child, old, cache) > 0,
         replicas => child.status.ready_replicas < replicas,
     }
 }
 
-/// Returns whether `child` runs the latest ControllerRevision of its DisaggregatedSet. The newest
-/// child is not always the target, because a rollback returns to older children.
+/// Returns whether the LeaderWorkerSet `child` runs the latest ControllerRevision of its
+/// DisaggregatedSet. Its age cannot tell, because a rollback reuses older LeaderWorkerSets.
 // Test: `groups_of_an_old_child_recover_in_any_order`.
 fn has_target_revision(child: &Lws, cache: &Cache) -> bool {
     let (Some(ds), Some(owner)) = (child.meta.ds_key(), &child.meta.controller_ref) else {
@@ -204,22 +205,22 @@ fn has_target_revision(child: &Lws, cache: &Cache) -> bool {
         .is_some_and(|latest| state::content_hash(&latest.meta) == Some(hash))
 }
 
-/// Returns how many groups of `child` may start without taking capacity that the `other` role
-/// needs.
+/// Returns how many groups of `child`, a role's new LeaderWorkerSet, may start without taking
+/// capacity that the `other` role needs.
 ///
-/// A pending group takes whichever capacity is freed next, and old roles are scaled down in
-/// proportion. So `child` may start the same fraction of its groups as the other role will have
-/// freed after its next step.
+/// A DisaggregatedSet scales down its old roles in proportion, and any pending group can take the
+/// freed nodes. So limit `child` to the fraction of groups that `other` can reach in its next
+/// rollout step.
 ///
-/// For example, 2 of 8 new prefill groups are scheduled, with `maxUnavailable: 2`. Prefill frees
-/// 4/8 next, so 2 of 4 decode groups may start.
+/// For example, 2 of 8 new prefill groups are scheduled, with `maxUnavailable: 2`. Prefill reaches
+/// 4 of 8 next, so 2 of 4 decode groups may start.
 // Test: `role_does_not_take_the_capacity_that_another_frees`.
 fn limit_from_role(child: &Lws, other: &Lws, cache: &Cache) -> Option<u32> {
     let template = NewTemplate::observe(other, cache);
     let groups = template.map_or_else(Vec::new, |template| template.groups(other, cache));
     let placed = StartedGroups::count(other, &groups, cache).placed;
-    // If the other role has no scheduled group, allow only one group. No more capacity is freed
-    // until every role of the new revision serves.
+    // If the other role has no scheduled new group, let `child` start only one. The rollout removes
+    // no further old groups until every role of the new revision serves.
     if placed == 0 {
         return Some(1);
     }
@@ -333,7 +334,7 @@ impl NewTemplate {
 /// Counts of a rollout's new groups whose scheduling gate has been removed.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(super) struct StartedGroups {
-    /// The groups that delay no later group, usually because they are scheduled.
+    /// The groups that the next group need not wait for, usually because they are scheduled.
     pub placed: u32,
     /// The groups that still need nodes.
     pub pending: u32,
@@ -350,8 +351,9 @@ impl StartedGroups {
             match group.placement(lws) {
                 Placement::Ended | Placement::Gated => {}
                 Placement::Placed | Placement::Queued => counts.placed += 1,
-                // This group's bound pods restrict where its other pods can go, for example by pod
-                // affinity. The next group could use other nodes, so do not make it wait.
+                // This group is unschedulable only because its bound pods restrict the others, for
+                // example by pod affinity. Do not count it as pending, because the next group could
+                // use other nodes.
                 // Test: `no_group_waits_for_one_whose_bound_pods_keep_it_from_free_capacity`.
                 Placement::Unschedulable
                     if shortage.as_ref().is_some_and(Shortage::is_confined) => {}
@@ -389,8 +391,8 @@ impl StartedGroups {
 fn had_free_capacity(lws: &Lws, groups: &[Members]) -> bool {
     let began = match find_true(&lws.status.conditions, UPDATE_IN_PROGRESS) {
         Some(updating) => Some(updating.last_transition_time.0),
-        // A DisaggregatedSet creates a new child for each rollout, so use the child's creation
-        // time.
+        // A DisaggregatedSet creates a new LeaderWorkerSet for each rollout, so its creation marks
+        // the start.
         None => lws.meta.creation_timestamp,
     };
     let is_immediate = |group: &Members| match (began, group.leader.conditions.scheduled_at()) {

@@ -14,8 +14,8 @@ use crate::model::state::reclaims;
 use crate::model::{Lws, Placement};
 use crate::plan::denial::LEADER_DENIAL;
 
-/// Returns whether a ResourceQuota rejects a pod of a group that may start, in `lws` or in another
-/// child of its DisaggregatedSet.
+/// Returns whether a ResourceQuota blocks a group whose turn it is to start. Checks `lws` and the
+/// other LeaderWorkerSets of its DisaggregatedSet.
 // Test: `waiting_leaders_give_up_the_quota_that_a_group_ahead_needs`.
 pub(crate) fn is_quota_needed(lws: &Lws, cache: &Cache) -> bool {
     let mut rejected = cache.peers_of(lws).filter(|set| set.exceeds_quota());
@@ -35,8 +35,9 @@ fn lacks_startable_leader(lws: &Lws, cache: &Cache) -> bool {
     })
 }
 
-/// Returns whether lws has deleted a group of `lws` to reclaim capacity, and a set in the namespace
-/// with `schedulingDeadlineSeconds` still exceeds a quota.
+/// Returns whether quota is still short after lws deleted a group of `lws` to free capacity. That
+/// is the case while any set in the namespace with `schedulingDeadlineSeconds` exceeds a
+/// ResourceQuota.
 // Test: `replacement_of_a_reclaimed_group_is_denied_while_a_quota_is_exceeded`.
 pub(crate) fn has_reclaimed_quota(lws: &Lws, cache: &Cache) -> bool {
     reclaims::read(lws).is_some_and(|status| !status.groups.is_empty())
@@ -49,23 +50,24 @@ pub(crate) fn has_reclaimed_quota(lws: &Lws, cache: &Cache) -> bool {
 /// other groups need.
 #[derive(Clone, Debug, Default)]
 pub struct LeaderDenial {
-    /// The template to deny, while the next group of its rollout has to wait for earlier groups.
+    /// The template whose leaders are denied, because they would wait for earlier groups of the
+    /// rollout to be scheduled.
     in_order: Option<NewTemplate>,
-    /// The revisions to deny, because lws deleted one of their groups to reclaim its quota.
+    /// The revisions whose leaders are denied, because lws deleted one of their groups to free its
+    /// quota.
     reclaimed: Vec<String>,
 }
 
 impl LeaderDenial {
-    /// Returns the denial that is in force for `lws` at `now`.
+    /// Determines which new leaders of `lws` the pod webhook must deny at `now`.
     pub fn of(lws: &Lws, cache: &Cache, now: Timestamp) -> Self {
         let mut denial = Self::default();
         if has_reclaimed_quota(lws, cache) {
             let groups = reclaims::in_round(lws, now);
             denial.reclaimed = groups.map(|group| group.revision.clone()).collect();
         }
-        // Deny new leaders only if they would stay gated. If the next group may start, or may pass
-        // a group that lacks a volume, a missing leader may be the only one that can use the
-        // capacity.
+        // Deny a new leader only if it would have to wait at its scheduling gate. It may not have
+        // to wait if an earlier group is unschedulable because of a volume.
         // Test: `only_a_new_leader_that_would_wait_and_is_retried_is_denied`.
         if is_quota_needed(lws, cache)
             && let Some(order) = StartOrder::observe(lws, cache)
