@@ -256,9 +256,9 @@ spec:
                     type: string
                 type: object
               progressDeadlineSeconds:
-                description: Seconds without progress after which the Stalled condition
-                  reports a rollout (alpha extension). The rollout is not rolled back.
-                  A role's spec can override this field. Unlimited if unset.
+                description: Seconds that a rollout may make no progress before the
+                  Stalled condition is set (alpha extension). The rollout is not rolled
+                  back. A role's spec can override this field. Unlimited if unset.
                 format: int32
                 maximum: 2147483647
                 minimum: 1
@@ -363,12 +363,12 @@ spec:
                             schedulingDeadlineSeconds:
                               description: Seconds that a group may occupy nodes or
                                 quota while one of its pods cannot be scheduled (alpha
-                                extension). The group can then be recreated, so that
-                                another partially scheduled group in the namespace
-                                gets the capacity. Set it above the time to provision
-                                a node. Defaults to 300. 0 disables the deadline,
-                                and also the reclaiming of capacity from a new revision
-                                that cannot serve.
+                                extension). The group can then be recreated, which
+                                frees that capacity for another partially scheduled
+                                group in the namespace. Set it above the time to provision
+                                a node. Defaults to 300. 0 disables the deadline.
+                                With 0, the groups of a new revision that cannot serve
+                                are not deleted to free capacity either.
                               format: int32
                               maximum: 2147483647
                               minimum: 0
@@ -389,9 +389,9 @@ spec:
                                 (alpha extension): a number, or a percentage of replicas
                                 (rounded up). Cannot be combined with minAvailable.
                                 Defaults to 1 if neither is set. 100% allows every
-                                eviction. If a DisaggregatedSet slice can only leave
-                                its topology domain as a whole, its groups count as
-                                one.'
+                                eviction. If all groups of a DisaggregatedSet slice
+                                must move to another topology domain together, they
+                                count as one group.'
                               x-kubernetes-int-or-string: true
                             minAvailable:
                               anyOf:
@@ -402,14 +402,15 @@ spec:
                                 (rounded up). Cannot be combined with maxUnavailable.'
                               x-kubernetes-int-or-string: true
                             waitForReplacementSeconds:
-                              description: Maximum seconds for which the eviction
-                                of a ready group is refused while a surge group starts
-                                in its place (alpha extension). Set it above the time
-                                to provision nodes and load the model, and below the
-                                timeout of the drain. By default, a group is replaced
-                                only after its eviction. An Ordinal group also gets
-                                a surge group while a stuck pod or a lost node blocks
-                                its replacement.
+                              description: Makes the eviction of a ready group wait
+                                up to this many seconds, while a temporary extra group
+                                (a surge group) starts in its place (alpha extension).
+                                Set it above the time to provision nodes and load
+                                the model, and below the timeout of the drain. If
+                                unset, a group is replaced only after its eviction.
+                                With groupIdentity Ordinal, a surge group also stands
+                                in for a group that a stuck pod or a lost node keeps
+                                from restarting.
                               format: int32
                               maximum: 2147483647
                               minimum: 1
@@ -422,13 +423,13 @@ spec:
                             defaults of its fields.
                           properties:
                             crashGracePeriodSeconds:
-                              description: Termination grace period in seconds for
-                                the pods of a group that fails because a container
-                                restarted, a deadline passed or a node was lost (alpha
-                                extension). It applies only if it is shorter than
-                                the pod's own period. It does not apply to pods on
-                                a lost node, or in rollouts, scale-downs, deletions
-                                and evictions. Defaults to 2. 0 disables it.
+                              description: Shortens the termination grace period of
+                                a failed group's pods to at most this many seconds
+                                (alpha extension). It applies after a container restart,
+                                a missed deadline or a node loss, but not to the pods
+                                on the lost node. Rollouts, scale-downs, deletions
+                                and evictions are not affected. Defaults to 2. 0 disables
+                                it.
                               format: int32
                               maximum: 2147483647
                               minimum: 0
@@ -441,14 +442,17 @@ spec:
                                 without that node.
                               properties:
                                 afterSeconds:
-                                  description: Seconds that a node may be not Ready
+                                  description: 'Seconds that a node may be not Ready
                                     or deleted before the groups with a pod on it
                                     are recreated (alpha extension). This does not
                                     count toward maxGroupRestarts. Defaults to 30,
                                     or to 0 with restartPolicy None. 0 disables it.
-                                    If unset, a group that has not otherwise failed
-                                    is recreated only if it can be replaced. For an
-                                    Ordinal group, that requires forceDeleteAfterSeconds.
+                                    Omitting the field differs from setting it to
+                                    30: if it is omitted, a group that has not failed
+                                    is kept while its replacement could not start.
+                                    With groupIdentity Ordinal, a replacement must
+                                    wait for the lost node unless forceDeleteAfterSeconds
+                                    is set.'
                                   format: int32
                                   maximum: 2147483647
                                   minimum: 0
@@ -563,19 +567,20 @@ spec:
                               x-kubernetes-list-type: atomic
                             startupDeadlineSeconds:
                               description: Seconds that a group may take to become
-                                ready, counted from when all its pods are bound to
-                                nodes (alpha extension). The group is then recreated.
-                                Several overdue groups are recreated in sequence.
-                                Unlimited if unset.
+                                ready before it is recreated, counted from when all
+                                its pods are bound to nodes (alpha extension). Several
+                                overdue groups are recreated in sequence. Unlimited
+                                if unset.
                               format: int32
                               maximum: 2147483647
                               minimum: 1
                               type: integer
                             unreadyDeadlineSeconds:
-                              description: Seconds that a pod may be unready after
-                                its group was ready once (alpha extension). The group
-                                is then recreated. Several unready groups are recreated
-                                in sequence. Defaults to 120. 0 disables it.
+                              description: Seconds that a pod may be unready before
+                                its group is recreated (alpha extension). Applies
+                                only to a group that has been ready. Several unready
+                                groups are recreated in sequence. Defaults to 120.
+                                0 disables it.
                               format: int32
                               maximum: 2147483647
                               minimum: 0
@@ -4637,9 +4642,9 @@ spec:
                               type: integer
                             persistentVolumeClaimRetentionPolicy:
                               description: Lifecycle of the claims created from volumeClaimTemplates.
-                                If both rules are Delete in a role of a DisaggregatedSet,
-                                a finished rollout also deletes the claims of the
-                                old revision.
+                                In a DisaggregatedSet, if whenDeleted and whenScaled
+                                are both Delete, a finished rollout also deletes the
+                                claims of the old revision.
                               properties:
                                 whenDeleted:
                                   description: Retain (default) or Delete the claims
@@ -4652,8 +4657,8 @@ spec:
                               type: object
                             restartBackoff:
                               description: Exponential backoff before a failed group
-                                is recreated, counted from the creation of its leader
-                                pod (alpha). No delay if unset.
+                                is recreated (alpha). The delay counts from the creation
+                                of the group's leader pod. No delay if unset.
                               properties:
                                 baseSeconds:
                                   default: 10
@@ -9036,12 +9041,13 @@ spec:
                           - Parallel
                           type: string
                         progressDeadlineSeconds:
-                          description: Seconds without progress after which the Stalled
-                            condition reports a rollout (alpha extension). The rollout
-                            is not rolled back, but replaces no further group until
-                            its new groups are available. With maxUnavailable 0, the
-                            old revision can reclaim the capacity of a failing revision
-                            before the deadline. Unlimited if unset.
+                          description: Seconds that a rollout may make no progress
+                            before it stops and the Stalled condition is set (alpha
+                            extension). A stopped rollout is not rolled back, and
+                            continues if its new groups become available. With maxUnavailable
+                            0, setting this field also lets the controller delete
+                            failing new groups before the deadline, if old groups
+                            need their nodes. Unlimited if unset.
                           format: int32
                           maximum: 2147483647
                           minimum: 1
@@ -9501,19 +9507,20 @@ spec:
                 properties:
                   scaleDownDuringRollout:
                     default: Deferred
-                    description: Deferred (default) removes updated groups that exceed
-                      a lowered replica count only after the rollout. Immediate removes
-                      them during the rollout, as far as maxUnavailable allows.
+                    description: Determines when a scale-down during a rollout removes
+                      surplus groups that are already updated. Deferred (default)
+                      removes them after the rollout. Immediate removes them during
+                      the rollout, as far as maxUnavailable allows.
                     enum:
                     - Deferred
                     - Immediate
                     type: string
                   scaleUpDuringRollout:
                     default: Deferred
-                    description: Deferred (default) adds the groups of a raised replica
-                      count at the pace of the rollout, as new groups become ready.
-                      Immediate adds them at once, with the new templates (alpha,
-                      newer than upstream v1.0.0).
+                    description: Determines when a scale-up during a rollout adds
+                      its groups (alpha, newer than upstream v1.0.0). Deferred (default)
+                      adds them gradually, as updated groups become ready. Immediate
+                      adds them at once, with the new templates.
                     enum:
                     - Deferred
                     - Immediate
@@ -9521,11 +9528,12 @@ spec:
                   subRoleScaleDelaySeconds:
                     default: 2
                     description: Seconds for which replica changes of a role's sub-roles
-                      are collected and then applied together, so that groups switch
-                      sub-roles without a restart (alpha, newer than upstream v1.0.0).
-                      Applies to roles with several sub-roles, at least one of them
-                      External. Does not apply during a rollout, or when a sub-role
-                      is scaled up from 0. Defaults to 2; 0 disables the delay.
+                      are collected and then applied together (alpha, newer than upstream
+                      v1.0.0). If one sub-role shrinks and another grows in that time,
+                      groups move between them without a restart. Applies to roles
+                      with several sub-roles, at least one of them External. Does
+                      not apply during a rollout, or when a sub-role is scaled up
+                      from 0. Defaults to 2; 0 disables the delay.
                     format: int32
                     maximum: 60
                     minimum: 0
@@ -9648,14 +9656,16 @@ spec:
                         becomes available on that node.
                       type: boolean
                     node:
-                      description: Node of the pod that the kubelet rejected, or of
-                        the only pod that did not start. If nodes is also set, the
-                        node of the worker that exited first.
+                      description: The node that most likely caused the failure. Its
+                        pod was rejected by the kubelet, was the only pod of the group
+                        that did not start, or was the worker that crashed first.
+                        After a crash, the failure still counts against every node
+                        in the nodes field.
                       type: string
                     nodes:
                       description: Nodes of the failed group, any of which may be
-                        the cause. Absent if Kubernetes identified the faulty pod.
-                        The failure then counts only against the node of that pod.
+                        the cause. Absent if the cause is known to be one node, which
+                        the node field then names.
                       items:
                         type: string
                       maxItems: 100
@@ -9669,9 +9679,9 @@ spec:
                         or StartupDeadlineExceeded.
                       type: string
                     revision:
-                      description: Revision of the group, set only while that revision
-                        has never been available. Only pods of that revision then
-                        avoid the nodes.
+                      description: Revision of the failed group, if that revision
+                        has never been available. Its template may then be the cause,
+                        so only pods of that revision avoid the nodes.
                       type: string
                     time:
                       description: Time from which avoidNodes.forSeconds is measured.
@@ -9703,9 +9713,9 @@ spec:
                   properties:
                     availableReplicas:
                       description: Number of groups that have been ready for minReadySeconds
-                        (newer than upstream v1.0.0). A group counts only if, in its
-                        slice and revision, every role and sub-role with replicas
-                        has a ready group.
+                        (newer than upstream v1.0.0). A group counts only if every
+                        other role and sub-role also has a ready group in the same
+                        slice and revision. Those scaled to 0 are exempt.
                       format: int32
                       maximum: 2147483647
                       type: integer
@@ -9745,8 +9755,9 @@ spec:
                           availableReplicas:
                             description: Number of groups that have been ready for
                               minReadySeconds (newer than upstream v1.0.0). A group
-                              counts only if, in its slice and revision, every role
-                              and sub-role with replicas has a ready group.
+                              counts only if every other role and sub-role also has
+                              a ready group in the same slice and revision. Those
+                              scaled to 0 are exempt.
                             format: int32
                             maximum: 2147483647
                             type: integer
@@ -9814,8 +9825,8 @@ spec:
                   is set (alpha extension).
                 properties:
                   available:
-                    description: Number of updated groups that were available, as
-                      the baseline for progress after scaling.
+                    description: Number of updated groups that were available. After
+                      the set is scaled, exceeding this number counts as progress.
                     format: int64
                     type: integer
                   lastProgressTime:
@@ -9825,7 +9836,8 @@ spec:
                     format: date-time
                     type: string
                   ready:
-                    description: Highest number of updated groups that were ready.
+                    description: Highest number of updated groups that have been ready
+                      at the same time.
                     format: int64
                     type: integer
                   replicas:
@@ -9834,9 +9846,9 @@ spec:
                     format: int64
                     type: integer
                   scaled:
-                    description: Whether the set was scaled since the last progress.
-                      Scaling changes the score, so progress is then measured by the
-                      fields ready and available.
+                    description: Whether the set was scaled since the rollout last
+                      made progress. Scaling distorts the score field, so only an
+                      increase of the ready or available field then counts as progress.
                     type: boolean
                   score:
                     description: Opaque measure of the furthest point that the rollout
@@ -9985,11 +9997,11 @@ spec:
                   schedulingDeadlineSeconds:
                     description: Seconds that a group may occupy nodes or quota while
                       one of its pods cannot be scheduled (alpha extension). The group
-                      can then be recreated, so that another partially scheduled group
-                      in the namespace gets the capacity. Set it above the time to
-                      provision a node. Defaults to 300. 0 disables the deadline,
-                      and also the reclaiming of capacity from a new revision that
-                      cannot serve.
+                      can then be recreated, which frees that capacity for another
+                      partially scheduled group in the namespace. Set it above the
+                      time to provision a node. Defaults to 300. 0 disables the deadline.
+                      With 0, the groups of a new revision that cannot serve are not
+                      deleted to free capacity either.
                     format: int32
                     maximum: 2147483647
                     minimum: 0
@@ -10009,9 +10021,9 @@ spec:
                     description: 'Maximum unavailable groups after an eviction (alpha
                       extension): a number, or a percentage of replicas (rounded up).
                       Cannot be combined with minAvailable. Defaults to 1 if neither
-                      is set. 100% allows every eviction. If a DisaggregatedSet slice
-                      can only leave its topology domain as a whole, its groups count
-                      as one.'
+                      is set. 100% allows every eviction. If all groups of a DisaggregatedSet
+                      slice must move to another topology domain together, they count
+                      as one group.'
                     x-kubernetes-int-or-string: true
                   minAvailable:
                     anyOf:
@@ -10022,13 +10034,13 @@ spec:
                       combined with maxUnavailable.'
                     x-kubernetes-int-or-string: true
                   waitForReplacementSeconds:
-                    description: Maximum seconds for which the eviction of a ready
-                      group is refused while a surge group starts in its place (alpha
-                      extension). Set it above the time to provision nodes and load
-                      the model, and below the timeout of the drain. By default, a
-                      group is replaced only after its eviction. An Ordinal group
-                      also gets a surge group while a stuck pod or a lost node blocks
-                      its replacement.
+                    description: Makes the eviction of a ready group wait up to this
+                      many seconds, while a temporary extra group (a surge group)
+                      starts in its place (alpha extension). Set it above the time
+                      to provision nodes and load the model, and below the timeout
+                      of the drain. If unset, a group is replaced only after its eviction.
+                      With groupIdentity Ordinal, a surge group also stands in for
+                      a group that a stuck pod or a lost node keeps from restarting.
                     format: int32
                     maximum: 2147483647
                     minimum: 1
@@ -10040,12 +10052,12 @@ spec:
                   An empty object enables the defaults of its fields.
                 properties:
                   crashGracePeriodSeconds:
-                    description: Termination grace period in seconds for the pods
-                      of a group that fails because a container restarted, a deadline
-                      passed or a node was lost (alpha extension). It applies only
-                      if it is shorter than the pod's own period. It does not apply
-                      to pods on a lost node, or in rollouts, scale-downs, deletions
-                      and evictions. Defaults to 2. 0 disables it.
+                    description: Shortens the termination grace period of a failed
+                      group's pods to at most this many seconds (alpha extension).
+                      It applies after a container restart, a missed deadline or a
+                      node loss, but not to the pods on the lost node. Rollouts, scale-downs,
+                      deletions and evictions are not affected. Defaults to 2. 0 disables
+                      it.
                     format: int32
                     maximum: 2147483647
                     minimum: 0
@@ -10057,13 +10069,15 @@ spec:
                       if it can be replaced without that node.
                     properties:
                       afterSeconds:
-                        description: Seconds that a node may be not Ready or deleted
+                        description: 'Seconds that a node may be not Ready or deleted
                           before the groups with a pod on it are recreated (alpha
                           extension). This does not count toward maxGroupRestarts.
                           Defaults to 30, or to 0 with restartPolicy None. 0 disables
-                          it. If unset, a group that has not otherwise failed is recreated
-                          only if it can be replaced. For an Ordinal group, that requires
-                          forceDeleteAfterSeconds.
+                          it. Omitting the field differs from setting it to 30: if
+                          it is omitted, a group that has not failed is kept while
+                          its replacement could not start. With groupIdentity Ordinal,
+                          a replacement must wait for the lost node unless forceDeleteAfterSeconds
+                          is set.'
                         format: int32
                         maximum: 2147483647
                         minimum: 0
@@ -10171,19 +10185,19 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                   startupDeadlineSeconds:
-                    description: Seconds that a group may take to become ready, counted
-                      from when all its pods are bound to nodes (alpha extension).
-                      The group is then recreated. Several overdue groups are recreated
+                    description: Seconds that a group may take to become ready before
+                      it is recreated, counted from when all its pods are bound to
+                      nodes (alpha extension). Several overdue groups are recreated
                       in sequence. Unlimited if unset.
                     format: int32
                     maximum: 2147483647
                     minimum: 1
                     type: integer
                   unreadyDeadlineSeconds:
-                    description: Seconds that a pod may be unready after its group
-                      was ready once (alpha extension). The group is then recreated.
-                      Several unready groups are recreated in sequence. Defaults to
-                      120. 0 disables it.
+                    description: Seconds that a pod may be unready before its group
+                      is recreated (alpha extension). Applies only to a group that
+                      has been ready. Several unready groups are recreated in sequence.
+                      Defaults to 120. 0 disables it.
                     format: int32
                     maximum: 2147483647
                     minimum: 0
@@ -14243,8 +14257,9 @@ spec:
                     type: integer
                   persistentVolumeClaimRetentionPolicy:
                     description: Lifecycle of the claims created from volumeClaimTemplates.
-                      If both rules are Delete in a role of a DisaggregatedSet, a
-                      finished rollout also deletes the claims of the old revision.
+                      In a DisaggregatedSet, if whenDeleted and whenScaled are both
+                      Delete, a finished rollout also deletes the claims of the old
+                      revision.
                     properties:
                       whenDeleted:
                         description: Retain (default) or Delete the claims when the
@@ -14256,9 +14271,9 @@ spec:
                         type: string
                     type: object
                   restartBackoff:
-                    description: Exponential backoff before a failed group is recreated,
-                      counted from the creation of its leader pod (alpha). No delay
-                      if unset.
+                    description: Exponential backoff before a failed group is recreated
+                      (alpha). The delay counts from the creation of the group's leader
+                      pod. No delay if unset.
                     properties:
                       baseSeconds:
                         default: 10
@@ -18633,11 +18648,12 @@ spec:
                 - Parallel
                 type: string
               progressDeadlineSeconds:
-                description: Seconds without progress after which the Stalled condition
-                  reports a rollout (alpha extension). The rollout is not rolled back,
-                  but replaces no further group until its new groups are available.
-                  With maxUnavailable 0, the old revision can reclaim the capacity
-                  of a failing revision before the deadline. Unlimited if unset.
+                description: Seconds that a rollout may make no progress before it
+                  stops and the Stalled condition is set (alpha extension). A stopped
+                  rollout is not rolled back, and continues if its new groups become
+                  available. With maxUnavailable 0, setting this field also lets the
+                  controller delete failing new groups before the deadline, if old
+                  groups need their nodes. Unlimited if unset.
                 format: int32
                 maximum: 2147483647
                 minimum: 1
@@ -19089,25 +19105,28 @@ spec:
                     type: string
                 type: object
               everAvailableRevisions:
-                description: Revisions that have or recently had an available group
-                  (alpha extension). Their groups take precedence when capacity is
-                  scarce. Only their failures make the pods of other revisions avoid
-                  nodes.
+                description: Revisions (versions of the template) that have or recently
+                  had an available group (alpha extension). Their groups take precedence
+                  when nodes or quota are scarce. A node on which they fail is avoided
+                  by all revisions. The failures of any other revision affect only
+                  that revision.
                 items:
                   type: string
                 maxItems: 10
                 type: array
                 x-kubernetes-list-type: atomic
               failingRevisions:
-                description: Revisions whose groups were scheduled but do not start
-                  (alpha extension). The old revision can reclaim the capacity of
-                  a failing new revision.
+                description: Revisions (versions of the template) whose groups were
+                  scheduled but do not start (alpha extension). The controller may
+                  delete the groups of a failing new revision to free nodes or quota
+                  for the old revision.
                 items:
                   description: A revision whose groups were scheduled but do not start.
                   properties:
                     message:
                       default: ""
-                      description: The pod or group that showed the fault.
+                      description: A message that names the pod or group with the
+                        fault.
                       type: string
                     reason:
                       default: ""
@@ -19139,14 +19158,16 @@ spec:
                         becomes available on that node.
                       type: boolean
                     node:
-                      description: Node of the pod that the kubelet rejected, or of
-                        the only pod that did not start. If nodes is also set, the
-                        node of the worker that exited first.
+                      description: The node that most likely caused the failure. Its
+                        pod was rejected by the kubelet, was the only pod of the group
+                        that did not start, or was the worker that crashed first.
+                        After a crash, the failure still counts against every node
+                        in the nodes field.
                       type: string
                     nodes:
                       description: Nodes of the failed group, any of which may be
-                        the cause. Absent if Kubernetes identified the faulty pod.
-                        The failure then counts only against the node of that pod.
+                        the cause. Absent if the cause is known to be one node, which
+                        the node field then names.
                       items:
                         type: string
                       maxItems: 100
@@ -19160,9 +19181,9 @@ spec:
                         or StartupDeadlineExceeded.
                       type: string
                     revision:
-                      description: Revision of the group, set only while that revision
-                        has never been available. Only pods of that revision then
-                        avoid the nodes.
+                      description: Revision of the failed group, if that revision
+                        has never been available. Its template may then be the cause,
+                        so only pods of that revision avoid the nodes.
                       type: string
                     time:
                       description: Time from which avoidNodes.forSeconds is measured.
@@ -19203,23 +19224,24 @@ spec:
                       maximum: 2147483647
                       type: integer
                     failedStart:
-                      description: Whether the group had never been ready. Set only
-                        if failurePolicy, capacityPolicy or disruptionPolicy tracks
-                        readiness.
+                      description: Whether the group failed before it was ever ready.
+                        Set only if the set has a failurePolicy, capacityPolicy or
+                        disruptionPolicy, without which past readiness is not recorded.
                       type: boolean
                     group:
                       description: Index of the group, or its key with groupIdentity
                         Hash.
                       type: string
                     message:
-                      description: End of the container's termination message, the
-                        kubelet's message for a pod that it evicted or rejected, or
-                        else a description of the failure.
+                      description: 'Details of the failure: the end of the container''s
+                        termination message, or the kubelet''s reason for evicting
+                        or rejecting the pod. If neither exists, a description by
+                        the controller.'
                       maxLength: 1024
                       type: string
                     node:
-                      description: Node of the pod. Absent if the failed pod is unknown,
-                        in which case pod names the leader.
+                      description: Node of the failed pod. Absent if it is not known
+                        which pod failed. The pod field then names the leader.
                       type: string
                     pod:
                       description: Name of the pod that failed.
@@ -19241,8 +19263,9 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               reclaims:
-                description: Groups that were deleted to reclaim their nodes and quota,
-                  under capacityPolicy.schedulingDeadlineSeconds (alpha extension).
+                description: Groups that were deleted to free their nodes and quota
+                  for other groups, because of capacityPolicy.schedulingDeadlineSeconds
+                  (alpha extension).
                 properties:
                   avoidedDomains:
                     description: Topology domains that were too small for a group
@@ -19254,19 +19277,20 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                   groups:
-                    description: Groups that are deleted in the current round, a series
-                      of reclaims in the namespace. Their replacements are not scheduled
-                      until the round ends, which is when no further group can be
-                      reclaimed.
+                    description: Groups that were deleted to free their capacity in
+                      the current round. A round is a series of such deletions in
+                      the namespace, and ends when no further group can be deleted.
+                      The replacement groups are not scheduled until then.
                     items:
                       description: A group that is deleted to reclaim its nodes and
                         quota.
                       properties:
                         competitor:
-                          description: Leader pod of the group that needs the reclaimed
-                            capacity, or its set if a ResourceQuota rejects that pod.
-                            Absent if the reclaimed group is a surge group, or leaves
-                            a topology domain that is too small.
+                          description: Name of the leader pod whose group needs the
+                            nodes or quota of the deleted group. If a ResourceQuota
+                            prevents the creation of that pod, the name of its set
+                            instead. Absent if the deletion is for no particular group,
+                            for example because a topology domain was too small.
                           type: string
                         group:
                           description: Index of the group, or its key with groupIdentity
@@ -19278,7 +19302,8 @@ spec:
                         revision:
                           description: Revision of the group. While a ResourceQuota
                             is exceeded, new leader pods of this revision are denied
-                            until the round of reclaims ends.
+                            until the current series of deletions ends, so that they
+                            do not take the freed quota back.
                           type: string
                         time:
                           description: Time of the decision to reclaim the group.
@@ -19294,13 +19319,15 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                   roundEndTime:
-                    description: Time at which the last round of reclaims ended.
+                    description: Time at which the last round (a series of deletions
+                      to free capacity) ended.
                     format: date-time
                     type: string
                   unsuccessfulRounds:
-                    description: Number of consecutive rounds of reclaims after which
-                      no group was fully scheduled. Each doubles the delay from roundEndTime
-                      to the next reclaim.
+                    description: Number of consecutive rounds (series of deletions
+                      to free capacity) after which still no group was fully scheduled.
+                      Each such round doubles the delay from roundEndTime to the next
+                      deletion.
                     format: int32
                     maximum: 2147483647
                     type: integer
@@ -19315,8 +19342,8 @@ spec:
                   is set (alpha extension).
                 properties:
                   available:
-                    description: Number of updated groups that were available, as
-                      the baseline for progress after scaling.
+                    description: Number of updated groups that were available. After
+                      the set is scaled, exceeding this number counts as progress.
                     format: int64
                     type: integer
                   lastProgressTime:
@@ -19326,7 +19353,8 @@ spec:
                     format: date-time
                     type: string
                   ready:
-                    description: Highest number of updated groups that were ready.
+                    description: Highest number of updated groups that have been ready
+                      at the same time.
                     format: int64
                     type: integer
                   replicas:
@@ -19335,9 +19363,9 @@ spec:
                     format: int64
                     type: integer
                   scaled:
-                    description: Whether the set was scaled since the last progress.
-                      Scaling changes the score, so progress is then measured by the
-                      fields ready and available.
+                    description: Whether the set was scaled since the rollout last
+                      made progress. Scaling distorts the score field, so only an
+                      increase of the ready or available field then counts as progress.
                     type: boolean
                   score:
                     description: Opaque measure of the furthest point that the rollout
@@ -19354,9 +19382,9 @@ spec:
                   automation should read the conditions.
                 type: string
               unreplacedGroups:
-                description: Keys of the terminating groups that get no replacement,
-                  for example after a scale-down, with groupIdentity Hash (alpha extension).
-                  New leaders do not wait for these groups to be gone.
+                description: 'With groupIdentity Hash: the keys of the terminating
+                  groups that get no replacement, for example after a scale-down (alpha
+                  extension). New groups can start before these groups are gone.'
                 items:
                   type: string
                 maxItems: 256

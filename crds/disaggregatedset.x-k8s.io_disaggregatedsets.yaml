@@ -110,9 +110,9 @@ spec:
                 type: object
               progressDeadlineSeconds:
                 description: >-
-                  Seconds without progress after which the Stalled condition reports a rollout
-                  (alpha extension). The rollout is not rolled back. A role's spec can override this
-                  field. Unlimited if unset.
+                  Seconds that a rollout may make no progress before the Stalled condition is set
+                  (alpha extension). The rollout is not rolled back. A role's spec can override
+                  this field. Unlimited if unset.
                 format: int32
                 maximum: 2147483647
                 minimum: 1
@@ -212,10 +212,10 @@ spec:
                             schedulingDeadlineSeconds:
                               description: >-
                                 Seconds that a group may occupy nodes or quota while one of its pods cannot be
-                                scheduled (alpha extension). The group can then be recreated, so that another
-                                partially scheduled group in the namespace gets the capacity. Set it above the time
-                                to provision a node. Defaults to 300. 0 disables the deadline, and also the
-                                reclaiming of capacity from a new revision that cannot serve.
+                                scheduled (alpha extension). The group can then be recreated, which frees that
+                                capacity for another partially scheduled group in the namespace. Set it above the
+                                time to provision a node. Defaults to 300. 0 disables the deadline. With 0, the
+                                groups of a new revision that cannot serve are not deleted to free capacity either.
                               format: int32
                               maximum: 2147483647
                               minimum: 0
@@ -232,7 +232,7 @@ spec:
                               anyOf:
                               - type: integer
                               - type: string
-                              description: "Maximum unavailable groups after an eviction (alpha extension): a number, or a percentage of replicas (rounded up). Cannot be combined with minAvailable. Defaults to 1 if neither is set. 100% allows every eviction. If a DisaggregatedSet slice can only leave its topology domain as a whole, its groups count as one."
+                              description: "Maximum unavailable groups after an eviction (alpha extension): a number, or a percentage of replicas (rounded up). Cannot be combined with minAvailable. Defaults to 1 if neither is set. 100% allows every eviction. If all groups of a DisaggregatedSet slice must move to another topology domain together, they count as one group."
                               x-kubernetes-int-or-string: true
                             minAvailable:
                               anyOf:
@@ -242,11 +242,12 @@ spec:
                               x-kubernetes-int-or-string: true
                             waitForReplacementSeconds:
                               description: >-
-                                Maximum seconds for which the eviction of a ready group is refused while a
-                                surge group starts in its place (alpha extension). Set it above the time to provision
-                                nodes and load the model, and below the timeout of the drain. By default, a
-                                group is replaced only after its eviction. An Ordinal group also gets a surge group
-                                while a stuck pod or a lost node blocks its replacement.
+                                Makes the eviction of a ready group wait up to this many seconds, while a
+                                temporary extra group (a surge group) starts in its place (alpha extension). Set it
+                                above the time to provision nodes and load the model, and below the timeout of the
+                                drain. If unset, a group is replaced only after its eviction. With groupIdentity
+                                Ordinal, a surge group also stands in for a group that a stuck pod or a lost node
+                                keeps from restarting.
                               format: int32
                               maximum: 2147483647
                               minimum: 1
@@ -260,11 +261,10 @@ spec:
                           properties:
                             crashGracePeriodSeconds:
                               description: >-
-                                Termination grace period in seconds for the pods of a group that fails because
-                                a container restarted, a deadline passed or a node was lost (alpha extension). It
-                                applies only if it is shorter than the pod's own period. It does not apply to
-                                pods on a lost node, or in rollouts, scale-downs, deletions and evictions. Defaults
-                                to 2. 0 disables it.
+                                Shortens the termination grace period of a failed group's pods to at most this
+                                many seconds (alpha extension). It applies after a container restart, a missed
+                                deadline or a node loss, but not to the pods on the lost node. Rollouts,
+                                scale-downs, deletions and evictions are not affected. Defaults to 2. 0 disables it.
                               format: int32
                               maximum: 2147483647
                               minimum: 0
@@ -276,12 +276,7 @@ spec:
                                 after 30 seconds, if it can be replaced without that node.
                               properties:
                                 afterSeconds:
-                                  description: >-
-                                    Seconds that a node may be not Ready or deleted before the groups with a pod on
-                                    it are recreated (alpha extension). This does not count toward maxGroupRestarts.
-                                    Defaults to 30, or to 0 with restartPolicy None. 0 disables it. If unset, a
-                                    group that has not otherwise failed is recreated only if it can be replaced. For an
-                                    Ordinal group, that requires forceDeleteAfterSeconds.
+                                  description: "Seconds that a node may be not Ready or deleted before the groups with a pod on it are recreated (alpha extension). This does not count toward maxGroupRestarts. Defaults to 30, or to 0 with restartPolicy None. 0 disables it. Omitting the field differs from setting it to 30: if it is omitted, a group that has not failed is kept while its replacement could not start. With groupIdentity Ordinal, a replacement must wait for the lost node unless forceDeleteAfterSeconds is set."
                                   format: int32
                                   maximum: 2147483647
                                   minimum: 0
@@ -389,8 +384,8 @@ spec:
                               x-kubernetes-list-type: atomic
                             startupDeadlineSeconds:
                               description: >-
-                                Seconds that a group may take to become ready, counted from when all its pods
-                                are bound to nodes (alpha extension). The group is then recreated. Several overdue
+                                Seconds that a group may take to become ready before it is recreated, counted
+                                from when all its pods are bound to nodes (alpha extension). Several overdue
                                 groups are recreated in sequence. Unlimited if unset.
                               format: int32
                               maximum: 2147483647
@@ -398,9 +393,9 @@ spec:
                               type: integer
                             unreadyDeadlineSeconds:
                               description: >-
-                                Seconds that a pod may be unready after its group was ready once (alpha
-                                extension). The group is then recreated. Several unready groups are recreated in
-                                sequence. Defaults to 120. 0 disables it.
+                                Seconds that a pod may be unready before its group is recreated (alpha
+                                extension). Applies only to a group that has been ready. Several unready groups are
+                                recreated in sequence. Defaults to 120. 0 disables it.
                               format: int32
                               maximum: 2147483647
                               minimum: 0
@@ -4476,9 +4471,9 @@ spec:
                               type: integer
                             persistentVolumeClaimRetentionPolicy:
                               description: >-
-                                Lifecycle of the claims created from volumeClaimTemplates. If both rules are
-                                Delete in a role of a DisaggregatedSet, a finished rollout also deletes the claims
-                                of the old revision.
+                                Lifecycle of the claims created from volumeClaimTemplates. In a
+                                DisaggregatedSet, if whenDeleted and whenScaled are both Delete, a finished rollout also deletes
+                                the claims of the old revision.
                               properties:
                                 whenDeleted:
                                   description: Retain (default) or Delete the claims when the LeaderWorkerSet is deleted.
@@ -4489,8 +4484,8 @@ spec:
                               type: object
                             restartBackoff:
                               description: >-
-                                Exponential backoff before a failed group is recreated, counted from the
-                                creation of its leader pod (alpha). No delay if unset.
+                                Exponential backoff before a failed group is recreated (alpha). The delay
+                                counts from the creation of the group's leader pod. No delay if unset.
                               properties:
                                 baseSeconds:
                                   default: 10
@@ -8888,10 +8883,11 @@ spec:
                           type: string
                         progressDeadlineSeconds:
                           description: >-
-                            Seconds without progress after which the Stalled condition reports a rollout
-                            (alpha extension). The rollout is not rolled back, but replaces no further group
-                            until its new groups are available. With maxUnavailable 0, the old revision can
-                            reclaim the capacity of a failing revision before the deadline. Unlimited if unset.
+                            Seconds that a rollout may make no progress before it stops and the Stalled
+                            condition is set (alpha extension). A stopped rollout is not rolled back, and
+                            continues if its new groups become available. With maxUnavailable 0, setting this field
+                            also lets the controller delete failing new groups before the deadline, if old
+                            groups need their nodes. Unlimited if unset.
                           format: int32
                           maximum: 2147483647
                           minimum: 1
@@ -9291,9 +9287,9 @@ spec:
                   scaleDownDuringRollout:
                     default: Deferred
                     description: >-
-                      Deferred (default) removes updated groups that exceed a lowered replica count
-                      only after the rollout. Immediate removes them during the rollout, as far as
-                      maxUnavailable allows.
+                      Determines when a scale-down during a rollout removes surplus groups that are
+                      already updated. Deferred (default) removes them after the rollout. Immediate
+                      removes them during the rollout, as far as maxUnavailable allows.
                     enum:
                     - Deferred
                     - Immediate
@@ -9301,9 +9297,9 @@ spec:
                   scaleUpDuringRollout:
                     default: Deferred
                     description: >-
-                      Deferred (default) adds the groups of a raised replica count at the pace of the
-                      rollout, as new groups become ready. Immediate adds them at once, with the new
-                      templates (alpha, newer than upstream v1.0.0).
+                      Determines when a scale-up during a rollout adds its groups (alpha, newer than
+                      upstream v1.0.0). Deferred (default) adds them gradually, as updated groups
+                      become ready. Immediate adds them at once, with the new templates.
                     enum:
                     - Deferred
                     - Immediate
@@ -9312,10 +9308,11 @@ spec:
                     default: 2
                     description: >-
                       Seconds for which replica changes of a role's sub-roles are collected and then
-                      applied together, so that groups switch sub-roles without a restart (alpha, newer
-                      than upstream v1.0.0). Applies to roles with several sub-roles, at least one of
-                      them External. Does not apply during a rollout, or when a sub-role is scaled up
-                      from 0. Defaults to 2; 0 disables the delay.
+                      applied together (alpha, newer than upstream v1.0.0). If one sub-role shrinks and
+                      another grows in that time, groups move between them without a restart. Applies
+                      to roles with several sub-roles, at least one of them External. Does not apply
+                      during a rollout, or when a sub-role is scaled up from 0. Defaults to 2; 0 disables
+                      the delay.
                     format: int32
                     maximum: 60
                     minimum: 0
@@ -9443,14 +9440,15 @@ spec:
                       type: boolean
                     node:
                       description: >-
-                        Node of the pod that the kubelet rejected, or of the only pod that did not
-                        start. If nodes is also set, the node of the worker that exited first.
+                        The node that most likely caused the failure. Its pod was rejected by the
+                        kubelet, was the only pod of the group that did not start, or was the worker that
+                        crashed first. After a crash, the failure still counts against every node in the
+                        nodes field.
                       type: string
                     nodes:
                       description: >-
-                        Nodes of the failed group, any of which may be the cause. Absent if Kubernetes
-                        identified the faulty pod. The failure then counts only against the node of that
-                        pod.
+                        Nodes of the failed group, any of which may be the cause. Absent if the cause
+                        is known to be one node, which the node field then names.
                       items:
                         type: string
                       maxItems: 100
@@ -9466,8 +9464,8 @@ spec:
                       type: string
                     revision:
                       description: >-
-                        Revision of the group, set only while that revision has never been available.
-                        Only pods of that revision then avoid the nodes.
+                        Revision of the failed group, if that revision has never been available. Its
+                        template may then be the cause, so only pods of that revision avoid the nodes.
                       type: string
                     time:
                       description: Time from which avoidNodes.forSeconds is measured.
@@ -9502,8 +9500,8 @@ spec:
                     availableReplicas:
                       description: >-
                         Number of groups that have been ready for minReadySeconds (newer than upstream
-                        v1.0.0). A group counts only if, in its slice and revision, every role and
-                        sub-role with replicas has a ready group.
+                        v1.0.0). A group counts only if every other role and sub-role also has a ready
+                        group in the same slice and revision. Those scaled to 0 are exempt.
                       format: int32
                       maximum: 2147483647
                       type: integer
@@ -9540,8 +9538,8 @@ spec:
                           availableReplicas:
                             description: >-
                               Number of groups that have been ready for minReadySeconds (newer than upstream
-                              v1.0.0). A group counts only if, in its slice and revision, every role and
-                              sub-role with replicas has a ready group.
+                              v1.0.0). A group counts only if every other role and sub-role also has a ready
+                              group in the same slice and revision. Those scaled to 0 are exempt.
                             format: int32
                             maximum: 2147483647
                             type: integer
@@ -9606,8 +9604,8 @@ spec:
                 properties:
                   available:
                     description: >-
-                      Number of updated groups that were available, as the baseline for progress
-                      after scaling.
+                      Number of updated groups that were available. After the set is scaled,
+                      exceeding this number counts as progress.
                     format: int64
                     type: integer
                   lastProgressTime:
@@ -9617,7 +9615,7 @@ spec:
                     format: date-time
                     type: string
                   ready:
-                    description: Highest number of updated groups that were ready.
+                    description: Highest number of updated groups that have been ready at the same time.
                     format: int64
                     type: integer
                   replicas:
@@ -9626,8 +9624,9 @@ spec:
                     type: integer
                   scaled:
                     description: >-
-                      Whether the set was scaled since the last progress. Scaling changes the score,
-                      so progress is then measured by the fields ready and available.
+                      Whether the set was scaled since the rollout last made progress. Scaling
+                      distorts the score field, so only an increase of the ready or available field then
+                      counts as progress.
                     type: boolean
                   score:
                     description: >-

@@ -107,10 +107,10 @@ spec:
                   schedulingDeadlineSeconds:
                     description: >-
                       Seconds that a group may occupy nodes or quota while one of its pods cannot be
-                      scheduled (alpha extension). The group can then be recreated, so that another
-                      partially scheduled group in the namespace gets the capacity. Set it above the time
-                      to provision a node. Defaults to 300. 0 disables the deadline, and also the
-                      reclaiming of capacity from a new revision that cannot serve.
+                      scheduled (alpha extension). The group can then be recreated, which frees that
+                      capacity for another partially scheduled group in the namespace. Set it above the
+                      time to provision a node. Defaults to 300. 0 disables the deadline. With 0, the
+                      groups of a new revision that cannot serve are not deleted to free capacity either.
                     format: int32
                     maximum: 2147483647
                     minimum: 0
@@ -127,7 +127,7 @@ spec:
                     anyOf:
                     - type: integer
                     - type: string
-                    description: "Maximum unavailable groups after an eviction (alpha extension): a number, or a percentage of replicas (rounded up). Cannot be combined with minAvailable. Defaults to 1 if neither is set. 100% allows every eviction. If a DisaggregatedSet slice can only leave its topology domain as a whole, its groups count as one."
+                    description: "Maximum unavailable groups after an eviction (alpha extension): a number, or a percentage of replicas (rounded up). Cannot be combined with minAvailable. Defaults to 1 if neither is set. 100% allows every eviction. If all groups of a DisaggregatedSet slice must move to another topology domain together, they count as one group."
                     x-kubernetes-int-or-string: true
                   minAvailable:
                     anyOf:
@@ -137,11 +137,12 @@ spec:
                     x-kubernetes-int-or-string: true
                   waitForReplacementSeconds:
                     description: >-
-                      Maximum seconds for which the eviction of a ready group is refused while a
-                      surge group starts in its place (alpha extension). Set it above the time to provision
-                      nodes and load the model, and below the timeout of the drain. By default, a
-                      group is replaced only after its eviction. An Ordinal group also gets a surge group
-                      while a stuck pod or a lost node blocks its replacement.
+                      Makes the eviction of a ready group wait up to this many seconds, while a
+                      temporary extra group (a surge group) starts in its place (alpha extension). Set it
+                      above the time to provision nodes and load the model, and below the timeout of the
+                      drain. If unset, a group is replaced only after its eviction. With groupIdentity
+                      Ordinal, a surge group also stands in for a group that a stuck pod or a lost node
+                      keeps from restarting.
                     format: int32
                     maximum: 2147483647
                     minimum: 1
@@ -155,11 +156,10 @@ spec:
                 properties:
                   crashGracePeriodSeconds:
                     description: >-
-                      Termination grace period in seconds for the pods of a group that fails because
-                      a container restarted, a deadline passed or a node was lost (alpha extension). It
-                      applies only if it is shorter than the pod's own period. It does not apply to
-                      pods on a lost node, or in rollouts, scale-downs, deletions and evictions. Defaults
-                      to 2. 0 disables it.
+                      Shortens the termination grace period of a failed group's pods to at most this
+                      many seconds (alpha extension). It applies after a container restart, a missed
+                      deadline or a node loss, but not to the pods on the lost node. Rollouts,
+                      scale-downs, deletions and evictions are not affected. Defaults to 2. 0 disables it.
                     format: int32
                     maximum: 2147483647
                     minimum: 0
@@ -171,12 +171,7 @@ spec:
                       after 30 seconds, if it can be replaced without that node.
                     properties:
                       afterSeconds:
-                        description: >-
-                          Seconds that a node may be not Ready or deleted before the groups with a pod on
-                          it are recreated (alpha extension). This does not count toward maxGroupRestarts.
-                          Defaults to 30, or to 0 with restartPolicy None. 0 disables it. If unset, a
-                          group that has not otherwise failed is recreated only if it can be replaced. For an
-                          Ordinal group, that requires forceDeleteAfterSeconds.
+                        description: "Seconds that a node may be not Ready or deleted before the groups with a pod on it are recreated (alpha extension). This does not count toward maxGroupRestarts. Defaults to 30, or to 0 with restartPolicy None. 0 disables it. Omitting the field differs from setting it to 30: if it is omitted, a group that has not failed is kept while its replacement could not start. With groupIdentity Ordinal, a replacement must wait for the lost node unless forceDeleteAfterSeconds is set."
                         format: int32
                         maximum: 2147483647
                         minimum: 0
@@ -284,8 +279,8 @@ spec:
                     x-kubernetes-list-type: atomic
                   startupDeadlineSeconds:
                     description: >-
-                      Seconds that a group may take to become ready, counted from when all its pods
-                      are bound to nodes (alpha extension). The group is then recreated. Several overdue
+                      Seconds that a group may take to become ready before it is recreated, counted
+                      from when all its pods are bound to nodes (alpha extension). Several overdue
                       groups are recreated in sequence. Unlimited if unset.
                     format: int32
                     maximum: 2147483647
@@ -293,9 +288,9 @@ spec:
                     type: integer
                   unreadyDeadlineSeconds:
                     description: >-
-                      Seconds that a pod may be unready after its group was ready once (alpha
-                      extension). The group is then recreated. Several unready groups are recreated in
-                      sequence. Defaults to 120. 0 disables it.
+                      Seconds that a pod may be unready before its group is recreated (alpha
+                      extension). Applies only to a group that has been ready. Several unready groups are
+                      recreated in sequence. Defaults to 120. 0 disables it.
                     format: int32
                     maximum: 2147483647
                     minimum: 0
@@ -4371,9 +4366,9 @@ spec:
                     type: integer
                   persistentVolumeClaimRetentionPolicy:
                     description: >-
-                      Lifecycle of the claims created from volumeClaimTemplates. If both rules are
-                      Delete in a role of a DisaggregatedSet, a finished rollout also deletes the claims
-                      of the old revision.
+                      Lifecycle of the claims created from volumeClaimTemplates. In a
+                      DisaggregatedSet, if whenDeleted and whenScaled are both Delete, a finished rollout also deletes
+                      the claims of the old revision.
                     properties:
                       whenDeleted:
                         description: Retain (default) or Delete the claims when the LeaderWorkerSet is deleted.
@@ -4384,8 +4379,8 @@ spec:
                     type: object
                   restartBackoff:
                     description: >-
-                      Exponential backoff before a failed group is recreated, counted from the
-                      creation of its leader pod (alpha). No delay if unset.
+                      Exponential backoff before a failed group is recreated (alpha). The delay
+                      counts from the creation of the group's leader pod. No delay if unset.
                     properties:
                       baseSeconds:
                         default: 10
@@ -8783,10 +8778,11 @@ spec:
                 type: string
               progressDeadlineSeconds:
                 description: >-
-                  Seconds without progress after which the Stalled condition reports a rollout
-                  (alpha extension). The rollout is not rolled back, but replaces no further group
-                  until its new groups are available. With maxUnavailable 0, the old revision can
-                  reclaim the capacity of a failing revision before the deadline. Unlimited if unset.
+                  Seconds that a rollout may make no progress before it stops and the Stalled
+                  condition is set (alpha extension). A stopped rollout is not rolled back, and
+                  continues if its new groups become available. With maxUnavailable 0, setting this field
+                  also lets the controller delete failing new groups before the deadline, if old
+                  groups need their nodes. Unlimited if unset.
                 format: int32
                 maximum: 2147483647
                 minimum: 1
@@ -9207,9 +9203,10 @@ spec:
                 type: object
               everAvailableRevisions:
                 description: >-
-                  Revisions that have or recently had an available group (alpha extension). Their
-                  groups take precedence when capacity is scarce. Only their failures make the
-                  pods of other revisions avoid nodes.
+                  Revisions (versions of the template) that have or recently had an available
+                  group (alpha extension). Their groups take precedence when nodes or quota are
+                  scarce. A node on which they fail is avoided by all revisions. The failures of any
+                  other revision affect only that revision.
                 items:
                   type: string
                 maxItems: 10
@@ -9217,14 +9214,15 @@ spec:
                 x-kubernetes-list-type: atomic
               failingRevisions:
                 description: >-
-                  Revisions whose groups were scheduled but do not start (alpha extension). The
-                  old revision can reclaim the capacity of a failing new revision.
+                  Revisions (versions of the template) whose groups were scheduled but do not
+                  start (alpha extension). The controller may delete the groups of a failing new
+                  revision to free nodes or quota for the old revision.
                 items:
                   description: A revision whose groups were scheduled but do not start.
                   properties:
                     message:
                       default: ""
-                      description: The pod or group that showed the fault.
+                      description: A message that names the pod or group with the fault.
                       type: string
                     reason:
                       default: ""
@@ -9256,14 +9254,15 @@ spec:
                       type: boolean
                     node:
                       description: >-
-                        Node of the pod that the kubelet rejected, or of the only pod that did not
-                        start. If nodes is also set, the node of the worker that exited first.
+                        The node that most likely caused the failure. Its pod was rejected by the
+                        kubelet, was the only pod of the group that did not start, or was the worker that
+                        crashed first. After a crash, the failure still counts against every node in the
+                        nodes field.
                       type: string
                     nodes:
                       description: >-
-                        Nodes of the failed group, any of which may be the cause. Absent if Kubernetes
-                        identified the faulty pod. The failure then counts only against the node of that
-                        pod.
+                        Nodes of the failed group, any of which may be the cause. Absent if the cause
+                        is known to be one node, which the node field then names.
                       items:
                         type: string
                       maxItems: 100
@@ -9279,8 +9278,8 @@ spec:
                       type: string
                     revision:
                       description: >-
-                        Revision of the group, set only while that revision has never been available.
-                        Only pods of that revision then avoid the nodes.
+                        Revision of the failed group, if that revision has never been available. Its
+                        template may then be the cause, so only pods of that revision avoid the nodes.
                       type: string
                     time:
                       description: Time from which avoidNodes.forSeconds is measured.
@@ -9322,22 +9321,21 @@ spec:
                       type: integer
                     failedStart:
                       description: >-
-                        Whether the group had never been ready. Set only if failurePolicy,
-                        capacityPolicy or disruptionPolicy tracks readiness.
+                        Whether the group failed before it was ever ready. Set only if the set has a
+                        failurePolicy, capacityPolicy or disruptionPolicy, without which past readiness is
+                        not recorded.
                       type: boolean
                     group:
                       description: Index of the group, or its key with groupIdentity Hash.
                       type: string
                     message:
-                      description: >-
-                        End of the container's termination message, the kubelet's message for a pod
-                        that it evicted or rejected, or else a description of the failure.
+                      description: "Details of the failure: the end of the container's termination message, or the kubelet's reason for evicting or rejecting the pod. If neither exists, a description by the controller."
                       maxLength: 1024
                       type: string
                     node:
                       description: >-
-                        Node of the pod. Absent if the failed pod is unknown, in which case pod names
-                        the leader.
+                        Node of the failed pod. Absent if it is not known which pod failed. The pod
+                        field then names the leader.
                       type: string
                     pod:
                       description: Name of the pod that failed.
@@ -9358,8 +9356,8 @@ spec:
                 x-kubernetes-list-type: atomic
               reclaims:
                 description: >-
-                  Groups that were deleted to reclaim their nodes and quota, under
-                  capacityPolicy.schedulingDeadlineSeconds (alpha extension).
+                  Groups that were deleted to free their nodes and quota for other groups,
+                  because of capacityPolicy.schedulingDeadlineSeconds (alpha extension).
                 properties:
                   avoidedDomains:
                     description: >-
@@ -9372,17 +9370,18 @@ spec:
                     x-kubernetes-list-type: atomic
                   groups:
                     description: >-
-                      Groups that are deleted in the current round, a series of reclaims in the
-                      namespace. Their replacements are not scheduled until the round ends, which is when no
-                      further group can be reclaimed.
+                      Groups that were deleted to free their capacity in the current round. A round
+                      is a series of such deletions in the namespace, and ends when no further group can
+                      be deleted. The replacement groups are not scheduled until then.
                     items:
                       description: A group that is deleted to reclaim its nodes and quota.
                       properties:
                         competitor:
                           description: >-
-                            Leader pod of the group that needs the reclaimed capacity, or its set if a
-                            ResourceQuota rejects that pod. Absent if the reclaimed group is a surge group, or
-                            leaves a topology domain that is too small.
+                            Name of the leader pod whose group needs the nodes or quota of the deleted
+                            group. If a ResourceQuota prevents the creation of that pod, the name of its set
+                            instead. Absent if the deletion is for no particular group, for example because a
+                            topology domain was too small.
                           type: string
                         group:
                           description: Index of the group, or its key with groupIdentity Hash.
@@ -9393,7 +9392,8 @@ spec:
                         revision:
                           description: >-
                             Revision of the group. While a ResourceQuota is exceeded, new leader pods of
-                            this revision are denied until the round of reclaims ends.
+                            this revision are denied until the current series of deletions ends, so that they
+                            do not take the freed quota back.
                           type: string
                         time:
                           description: Time of the decision to reclaim the group.
@@ -9408,13 +9408,14 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                   roundEndTime:
-                    description: Time at which the last round of reclaims ended.
+                    description: Time at which the last round (a series of deletions to free capacity) ended.
                     format: date-time
                     type: string
                   unsuccessfulRounds:
                     description: >-
-                      Number of consecutive rounds of reclaims after which no group was fully
-                      scheduled. Each doubles the delay from roundEndTime to the next reclaim.
+                      Number of consecutive rounds (series of deletions to free capacity) after which
+                      still no group was fully scheduled. Each such round doubles the delay from
+                      roundEndTime to the next deletion.
                     format: int32
                     maximum: 2147483647
                     type: integer
@@ -9431,8 +9432,8 @@ spec:
                 properties:
                   available:
                     description: >-
-                      Number of updated groups that were available, as the baseline for progress
-                      after scaling.
+                      Number of updated groups that were available. After the set is scaled,
+                      exceeding this number counts as progress.
                     format: int64
                     type: integer
                   lastProgressTime:
@@ -9442,7 +9443,7 @@ spec:
                     format: date-time
                     type: string
                   ready:
-                    description: Highest number of updated groups that were ready.
+                    description: Highest number of updated groups that have been ready at the same time.
                     format: int64
                     type: integer
                   replicas:
@@ -9451,8 +9452,9 @@ spec:
                     type: integer
                   scaled:
                     description: >-
-                      Whether the set was scaled since the last progress. Scaling changes the score,
-                      so progress is then measured by the fields ready and available.
+                      Whether the set was scaled since the rollout last made progress. Scaling
+                      distorts the score field, so only an increase of the ready or available field then
+                      counts as progress.
                     type: boolean
                   score:
                     description: >-
@@ -9470,10 +9472,7 @@ spec:
                   NotServing (alpha extension). It is for display, so automation should read the conditions.
                 type: string
               unreplacedGroups:
-                description: >-
-                  Keys of the terminating groups that get no replacement, for example after a
-                  scale-down, with groupIdentity Hash (alpha extension). New leaders do not wait for
-                  these groups to be gone.
+                description: "With groupIdentity Hash: the keys of the terminating groups that get no replacement, for example after a scale-down (alpha extension). New groups can start before these groups are gone."
                 items:
                   type: string
                 maxItems: 256
