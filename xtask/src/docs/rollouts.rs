@@ -19,7 +19,8 @@ const TIMELINE_LEFT: u32 = 140;
 /// Renders a LeaderWorkerSet rollout for three settings of `maxSurge` and `maxUnavailable`.
 pub fn rollout() -> Result<String> {
     let mut panels = Vec::new();
-    for rollout in steps()?["lws"].as_array().context("no rollouts")? {
+    let steps = &steps()?;
+    for rollout in steps["lws"].as_array().context("no rollouts")? {
         let (surge, unavailable) = (
             number(&rollout["maxSurge"]),
             number(&rollout["maxUnavailable"]),
@@ -49,7 +50,8 @@ pub fn rollout() -> Result<String> {
 
 /// Renders the group counts of each role during a DisaggregatedSet rollout.
 pub fn roles() -> Result<String> {
-    let bars = Bars::from_steps(&steps()?["ds"])?;
+    let steps = &steps()?;
+    let bars = Bars::from_steps(&steps["ds"])?;
     let title =
         "A rollout of prefill 3 and decode 7: in every step both roles advance by the same share";
     let mut svg = Svg::new(title, bars.right() + 16, bars.height());
