@@ -217,7 +217,7 @@ fn run_steps(
 
     step(
         6,
-        "The status shows what a drain would cost, and how to keep serving",
+        "The forecast shows what a drain would cost, and how to keep serving",
     );
     drain::prepare(target, &plugin, &manager, interrupt)?;
     if arguments.uses_existing_cluster() {
@@ -303,13 +303,13 @@ fn show(target: &Target, kinds: &str) -> Result<()> {
 /// Prints the output of `kubectl lws status`.
 fn show_status(target: &Target, plugin: &Path, name: &str) -> Result<()> {
     println!("\n$ kubectl lws status {name}");
-    repository::run(&mut status_command(target, plugin, name))
+    repository::run(&mut plugin_command(target, plugin, &["status", name]))
 }
 
-fn status_command(target: &Target, plugin: &Path, name: &str) -> Command {
+fn plugin_command(target: &Target, plugin: &Path, arguments: &[&str]) -> Command {
     let mut command = Command::new(plugin);
     command
-        .args(["status", name])
+        .args(arguments)
         .env("KUBECONFIG", target.kubeconfig());
     command
 }

@@ -9,10 +9,13 @@ use clap_complete::Shell;
 
 use crate::cluster::Connection;
 use crate::output::{self, Colors};
-use crate::{completion, doctor, logs, preview, recover, rollout, status, validate, version};
+use crate::{
+    completion, doctor, forecast, logs, preview, recover, rollout, status, validate, version,
+};
 
 const EXAMPLES: &str = "Examples:
   kubectl lws status llm               Show groups and pods, and why they are not ready
+  kubectl lws forecast -A              Show what a drain would cost each model
   kubectl lws logs llm 0 -f            Follow the logs of all pods in group 0
   kubectl lws preview -f llm.yaml      Show what applying a manifest would do
   kubectl lws rollout status llm       Wait for a rollout to complete
@@ -35,6 +38,8 @@ struct Arguments {
 enum Command {
     /// Show groups and pods, and why they are not ready.
     Status(status::Arguments),
+    /// Predict the effect of a drain, a rollout, a crash and a lost node.
+    Forecast(forecast::Arguments),
     /// Print the logs of whole groups.
     Logs(logs::Arguments),
     /// Follow, control and undo rollouts.
@@ -109,6 +114,7 @@ async fn execute(arguments: Arguments) -> Result<ExitCode> {
     let colors = Colors::detect();
     match command {
         Command::Status(arguments) => status::run(&connection, &arguments, colors).await,
+        Command::Forecast(arguments) => forecast::run(&connection, &arguments, colors).await,
         Command::Logs(arguments) => logs::run(&connection, &arguments, colors).await,
         Command::Rollout(command) => rollout::run(&connection, &command, colors).await,
         Command::Preview(arguments) => preview::run(&connection, &arguments, colors).await,
@@ -171,6 +177,9 @@ mod tests {
             "kubectl-lws rollout undo llm --dry-run=server",
             "kubectl-lws --request-timeout 5 status --watch",
             "kubectl-lws version --client -o json --request-timeout=1m",
+            "kubectl-lws forecast -A -l a=b",
+            "kubectl-lws forecast --node a --node b -o json",
+            "kubectl-lws forecast -f x.yaml --patch --patch-target spec",
             "kubectl-lws validate -f -",
             "kubectl-lws validate -f x.yaml -f dir",
             "kubectl-lws doctor --system-namespace x",
@@ -182,6 +191,9 @@ mod tests {
             "kubectl-lws",
             "kubectl-lws status llm -A",
             "kubectl-lws status -o xml",
+            "kubectl-lws forecast --patch",
+            "kubectl-lws forecast llm -f x.yaml",
+            "kubectl-lws forecast -f x.yaml --node a",
             "kubectl-lws preview",
             "kubectl-lws preview -f x --offline --from y",
             "kubectl-lws status llm -l a=b",

@@ -1,31 +1,419 @@
-//! The last section of `status` and `preview`, which predicts the effect of a drain, a rollout or a
-//! failure.
+//! `kubectl lws forecast`: predicts the effect of a drain, a rollout, a crash and a lost node.
 //!
-//! [`fetch`] reads the cluster, [`lws_core::forecast`] predicts, and [`render`] formats the result.
+//! [`fetch`] reads the cluster, and [`lws_core::forecast`] predicts. [`table`] formats one row per
+//! set, [`render`] the details of a set, and [`advice`] its remedies. `status` and `preview` end
+//! with a [`Section`] of the same output.
 
+mod advice;
 mod fetch;
 mod render;
+mod table;
 
-use lws_core::forecast::{Forecast, Subject, forecast};
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::slice::from_ref;
+
+use anyhow::{Result, bail, ensure};
+use clap::ValueEnum;
+use lws_core::forecast::{self, Controller, Forecast, NoForecast, PatchTarget, Subject};
 use lws_core::model::json::str_at;
 use serde::Serialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 
+use self::fetch::{Patience, Reading};
 use crate::cluster::{Cluster, Connection, Kind};
-use crate::names::ObjectName;
-use crate::output::Colors;
+use crate::manifest::{self, Manifest};
+use crate::names::{NameArg, ObjectName, parse_selector, qualify};
+use crate::output::{self, Colors, Format};
+use crate::validate;
 
-/// A forecast, with the information needed to print commands for its set.
+/// The exit code of `--node` if the drain would stop a model.
+const MODEL_STOPS: u8 = 2;
+/// The exit code of `--node` if it is unknown whether the drain would stop a model.
+const UNKNOWN: u8 = 3;
+
+const EXAMPLES: &str = "Examples:
+  kubectl lws forecast -A                   One row for each set in the cluster
+  kubectl lws forecast llm                  The details and the remedies for one set
+  kubectl lws forecast -f llm.yaml          The same for a manifest
+  kubectl lws forecast llm --patch          The remedies as a JSON patch for kustomize
+  kubectl lws forecast --node a --node b    The result of draining these nodes
+
+The command only reads. It also works while the upstream controller manages the cluster.
+
+With --node, the exit code is 2 if a model would stop, and 3 if that is unknown. It is 0 if all
+models keep serving, even if the drain would have to wait. It is 1 if the command fails.";
+
+/// Arguments of `kubectl lws forecast`.
+#[derive(clap::Args)]
+#[command(after_help = EXAMPLES)]
+pub struct Arguments {
+    /// NAME, lws/NAME or dset/NAME. If omitted, prints one row per set.
+    #[arg(group = "named")]
+    name: Vec<NameArg>,
+    /// Predict for this manifest file or directory, or - for stdin. Can be repeated.
+    #[arg(short, long, value_name = "FILE", group = "named")]
+    filename: Vec<PathBuf>,
+    /// List only the sets with these labels.
+    #[arg(short = 'l', long, conflicts_with = "named", value_parser = parse_selector)]
+    selector: Option<String>,
+    /// List the sets in all namespaces.
+    #[arg(short = 'A', long, conflicts_with = "named")]
+    all_namespaces: bool,
+    /// Predict a drain of this node, for the sets of all namespaces unless you name a set or a
+    /// namespace. Can be repeated.
+    #[arg(long, value_name = "NAME", conflicts_with = "filename")]
+    node: Vec<String>,
+    /// Print the remedies of one set as a JSON patch for kustomize.
+    #[arg(long, requires = "named", conflicts_with_all = ["node", "output"])]
+    patch: bool,
+    /// Where the patch puts the policies. Defaults to the spec, unless the set has the overrides
+    /// annotation or an owner, or upstream's CRDs are installed.
+    #[arg(long, value_enum, requires = "patch")]
+    patch_target: Option<Target>,
+    /// Output format.
+    #[arg(short, long, value_enum, default_value_t)]
+    output: Format,
+}
+
+/// The values of `--patch-target`.
+#[derive(Clone, Copy, ValueEnum)]
+enum Target {
+    /// The overrides annotation.
+    Annotation,
+    /// The fields of the spec.
+    Spec,
+}
+
+/// What is known about the controller that manages the sets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+enum Manager {
+    /// A manager of lws holds the Lease.
+    Running,
+    /// No Lease could be read, so the forecast assumes that a manager of lws runs.
+    AssumedRunning,
+    /// The Lease has expired.
+    Stopped,
+    /// Upstream's CRDs are installed.
+    Upstream,
+}
+
+impl From<Manager> for Controller {
+    fn from(manager: Manager) -> Self {
+        match manager {
+            Manager::Running | Manager::AssumedRunning => Self::Lws,
+            Manager::Stopped => Self::StoppedLws,
+            Manager::Upstream => Self::Upstream,
+        }
+    }
+}
+
+/// The result of the command. It defines the JSON and YAML output.
+#[derive(Serialize)]
+struct Report {
+    manager: Manager,
+    sets: Vec<Entry>,
+}
+
+/// A set and its forecast.
 #[derive(Clone, Debug, Serialize)]
-pub struct Section {
-    #[serde(flatten)]
-    forecast: Forecast,
-    /// The arguments of kubectl that select the set, such as `lws/llm -n demo`.
-    #[serde(skip)]
-    target: String,
+struct Entry {
+    kind: Kind,
+    namespace: String,
+    name: String,
     /// Whether the forecast describes a stored set, as opposed to a manifest.
     #[serde(skip)]
     is_applied: bool,
+    #[serde(flatten)]
+    prediction: Prediction,
+}
+
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+enum Prediction {
+    Forecast(Box<Forecast>),
+    NoForecast(NoForecast),
+}
+
+/// Prints the forecasts.
+pub async fn run(
+    connection: &Connection,
+    arguments: &Arguments,
+    colors: Colors,
+) -> Result<ExitCode> {
+    let manifests = match arguments.filename.as_slice() {
+        [] => Vec::new(),
+        files => manifest::read(files)?,
+    };
+    let cluster = connection.connect().await?;
+    let is_applied = manifests.is_empty();
+    let is_drain = !arguments.node.is_empty();
+    let selected = select(connection, &cluster, arguments, manifests).await?;
+
+    // A drain also evicts the sets that the user has not selected, and all of them share the free
+    // capacity.
+    let (mut sets, mut has_all_sets) = (selected.clone(), true);
+    if is_drain {
+        match fetch::sets(&cluster.client, None, "").await {
+            Ok(all) => sets = all,
+            Err(_) => has_all_sets = false,
+        }
+    }
+    let reading = fetch::read(&cluster.client, &sets, Patience::Unlimited).await?;
+    for node in &arguments.node {
+        ensure!(!reading.lacks_node(node), "node {node:?} not found");
+    }
+    if !is_applied && reading.manager != Manager::Upstream {
+        for set in &mut sets {
+            set.object = validate::mutated(set, None);
+        }
+    }
+    let subjects = Vec::from_iter(sets.iter().map(|set| subject(set, is_applied, None)));
+    let mut report = Report::new(&sets, &subjects, &reading, &arguments.node);
+    let is_narrowed = connection.namespace.is_some() && !arguments.all_namespaces
+        || arguments.selector.is_some()
+        || !arguments.name.is_empty();
+    if is_drain && is_narrowed {
+        report
+            .sets
+            .retain(|it| selected.iter().any(|set| it.is(set)));
+    }
+
+    let (width, flags) = (output::width(), connection.cluster_flags());
+    if arguments.patch {
+        output::print(&patch(&report, &selected, arguments.patch_target)?)?;
+        return Ok(ExitCode::SUCCESS);
+    }
+    if arguments.name.is_empty() && is_applied {
+        let is_listed =
+            |it: &Entry| !matches!(it.prediction, Prediction::NoForecast(NoForecast::Child));
+        report.sets.retain(is_listed);
+    }
+    let is_affected = |it: &Entry| {
+        !matches!(
+            it.prediction,
+            Prediction::NoForecast(NoForecast::NotOnDrainedNodes)
+        )
+    };
+    report.sets.retain(is_affected);
+    output::print(&output::format(&report, arguments.output, || {
+        if is_drain {
+            table::drain(&report, &arguments.node, width, colors)
+        } else if arguments.name.is_empty() && is_applied {
+            table::list(&report, arguments.all_namespaces, width, colors)
+        } else {
+            let details = |it| render::details(it, report.manager, &flags, width, colors);
+            Vec::from_iter(report.sets.iter().map(details)).join("\n")
+        }
+    })?)?;
+    if !is_drain {
+        return Ok(ExitCode::SUCCESS);
+    }
+    let doubt = if !has_all_sets && !is_narrowed {
+        Some("cannot list the sets of other namespaces, so the effect on them is unknown")
+    } else if report.sets.is_empty() && reading.cluster.nodes.is_none() {
+        Some("cannot list the nodes, so a misspelled name would go unnoticed")
+    } else {
+        None
+    };
+    if let Some(doubt) = doubt {
+        output::print_stderr(&format!("warning: {doubt}"));
+    }
+    Ok(ExitCode::from(drain_exit_code(
+        &report.sets,
+        doubt.is_none(),
+    )))
+}
+
+/// Returns the sets or manifests that the arguments select. Each has a namespace.
+async fn select(
+    connection: &Connection,
+    cluster: &Cluster,
+    arguments: &Arguments,
+    mut manifests: Vec<Manifest>,
+) -> Result<Vec<Manifest>> {
+    for manifest in &mut manifests {
+        let namespace = manifest.namespace().unwrap_or(&cluster.namespace);
+        let metadata = json!({"metadata": {"namespace": namespace}});
+        json_patch::merge(&mut manifest.object, &metadata);
+    }
+    for name in qualify(&arguments.name) {
+        manifests.push(fetch::set(cluster, &name.resolve(cluster).await?).await?);
+    }
+    if !manifests.is_empty() {
+        return Ok(manifests);
+    }
+    let selects_for_drain = !arguments.node.is_empty()
+        && arguments.selector.is_some()
+        && connection.namespace.is_none();
+    let is_everywhere = arguments.all_namespaces || selects_for_drain;
+    let namespace = (!is_everywhere).then_some(cluster.namespace.as_str());
+    let selector = arguments.selector.as_deref().unwrap_or_default();
+    fetch::sets(&cluster.client, namespace, selector).await
+}
+
+fn subject<'a>(set: &'a Manifest, is_applied: bool, rolls_from: Option<&'a Value>) -> Subject<'a> {
+    Subject {
+        kind: set.kind.into(),
+        object: &set.object,
+        is_applied,
+        rolls_from,
+    }
+}
+
+/// Formats the remedies of the report's only set as a JSON patch for its `source` object.
+fn patch(report: &Report, sources: &[Manifest], target: Option<Target>) -> Result<String> {
+    let ([entry], [source]) = (report.sets.as_slice(), sources) else {
+        bail!("--patch needs exactly one set, but got {}", sources.len());
+    };
+    let forecast = match &entry.prediction {
+        Prediction::Forecast(forecast) => forecast,
+        Prediction::NoForecast(reason) => bail!("{} {}", entry.name, render::no_forecast(*reason)),
+    };
+    ensure!(report.manager != Manager::Stopped, render::STOPPED);
+    let target = match target {
+        Some(Target::Annotation) => PatchTarget::Annotation,
+        Some(Target::Spec) => PatchTarget::Spec,
+        None => PatchTarget::for_set(&source.object, report.manager.into()),
+    };
+    advice::patch(forecast, &source.object, target, report.manager)
+}
+
+/// Returns the exit code for a drain. `is_complete` is false if the drain may affect other sets.
+fn drain_exit_code(affected: &[Entry], is_complete: bool) -> u8 {
+    let mut code = if is_complete { 0 } else { UNKNOWN };
+    for entry in affected {
+        match &entry.prediction {
+            Prediction::Forecast(it) if it.outcomes.drain.is_outage() => return MODEL_STOPS,
+            Prediction::Forecast(it) if it.outcomes.drain.keeps_serving() => {}
+            Prediction::NoForecast(NoForecast::NoGroups | NoForecast::NotServing) => {}
+            Prediction::Forecast(_) | Prediction::NoForecast(_) => code = UNKNOWN,
+        }
+    }
+    code
+}
+
+impl Report {
+    /// Makes the forecasts. `subjects` describes each of the `sets`.
+    fn new(
+        sets: &[Manifest],
+        subjects: &[Subject<'_>],
+        reading: &Reading,
+        drained: &[String],
+    ) -> Self {
+        let forecasts = forecast::forecast(subjects, &reading.cluster, drained);
+        let mut entries = Vec::new();
+        for ((set, subject), forecast) in sets.iter().zip(subjects).zip(forecasts) {
+            entries.push(Entry {
+                kind: set.kind,
+                namespace: set.namespace().unwrap_or_default().to_owned(),
+                name: set.name().to_owned(),
+                is_applied: subject.is_applied,
+                prediction: match forecast {
+                    Ok(forecast) => Prediction::Forecast(Box::new(forecast)),
+                    Err(reason) => Prediction::NoForecast(reason),
+                },
+            });
+        }
+        Self {
+            manager: reading.manager,
+            sets: entries,
+        }
+    }
+}
+
+impl Entry {
+    fn is(&self, set: &Manifest) -> bool {
+        (self.kind, self.name.as_str()) == (set.kind, set.name())
+            && self.namespace == str_at(&set.object, "/metadata/namespace")
+    }
+
+    /// Returns the arguments of kubectl that select the set, such as `lws/llm -n demo`, followed by
+    /// the connection `flags`.
+    fn target(&self, flags: &str) -> String {
+        match self.namespace.as_str() {
+            "" => format!("{}/{}{flags}", self.kind.short_name(), self.name),
+            namespace => ObjectName::new(self.kind, &self.name).to_args(namespace) + flags,
+        }
+    }
+}
+
+/// The forecast with which the output of `status` or `preview` ends.
+#[derive(Clone, Debug)]
+pub struct Section {
+    entry: Entry,
+    manager: Manager,
+    /// The connection flags that printed commands repeat.
+    flags: String,
+}
+
+impl Serialize for Section {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match &self.entry.prediction {
+            Prediction::Forecast(forecast) => forecast.serialize(serializer),
+            Prediction::NoForecast(_) => serializer.serialize_none(),
+        }
+    }
+}
+
+impl Section {
+    /// Makes the forecast for a stored set. Returns `None` if the set has none.
+    pub async fn for_stored(
+        connection: &Connection,
+        cluster: &Cluster,
+        name: &ObjectName,
+    ) -> Option<Self> {
+        let set = fetch::set(cluster, name).await.ok()?;
+        let reading = fetch::read(&cluster.client, from_ref(&set), Patience::Short)
+            .await
+            .ok()?;
+        Self::new(
+            &set,
+            subject(&set, true, None),
+            &reading,
+            connection.cluster_flags(),
+        )
+    }
+
+    /// Makes the forecast for a manifest after admission. `rolls_from` is the stored set that the
+    /// manifest would replace, if that starts a rollout.
+    pub async fn for_manifest(
+        connection: &Connection,
+        cluster: &Cluster,
+        set: &Manifest,
+        rolls_from: Option<&Value>,
+    ) -> Option<Self> {
+        let reading = fetch::read(&cluster.client, from_ref(set), Patience::Short).await;
+        let reading = reading.unwrap_or_else(|_| Reading::offline());
+        Self::new(
+            set,
+            subject(set, false, rolls_from),
+            &reading,
+            connection.cluster_flags(),
+        )
+    }
+
+    /// Like [`Self::for_manifest`], but without contacting a cluster.
+    pub fn offline(set: &Manifest, rolls_from: Option<&Value>) -> Option<Self> {
+        Self::new(
+            set,
+            subject(set, false, rolls_from),
+            &Reading::offline(),
+            String::new(),
+        )
+    }
+
+    fn new(set: &Manifest, subject: Subject<'_>, reading: &Reading, flags: String) -> Option<Self> {
+        let entry = Report::new(from_ref(set), &[subject], reading, &[])
+            .sets
+            .pop()?;
+        matches!(entry.prediction, Prediction::Forecast(_)).then_some(Self {
+            entry,
+            manager: reading.manager,
+            flags,
+        })
+    }
 }
 
 /// A report with an additional `forecast` key in JSON and YAML.
@@ -38,93 +426,23 @@ pub struct WithForecast<T> {
 }
 
 impl<T> WithForecast<T> {
-    /// Appends the forecast to the `text` of the report, wrapped to `width` columns.
+    /// Appends the forecast to the `text` of the report, wrapped to `width` columns. A stored set
+    /// gets only the outcomes, and a manifest also the remedies.
     pub fn render(&self, text: String, width: usize, colors: Colors) -> String {
-        let Some(section) = &self.forecast else {
+        let Some(Section {
+            entry,
+            manager,
+            flags,
+        }) = &self.forecast
+        else {
             return text;
         };
-        let commands = render::Commands {
-            target: &section.target,
-            is_applied: section.is_applied,
+        let render = if entry.is_applied {
+            render::summary
+        } else {
+            render::details
         };
-        format!(
-            "{text}\n{}",
-            render::render(&section.forecast, commands, width, colors)
-        )
-    }
-}
-
-impl Section {
-    /// Makes the forecast for a stored set. Returns `None` unless the set is `Available`.
-    pub async fn for_stored(
-        connection: &Connection,
-        cluster: &Cluster,
-        name: &ObjectName,
-    ) -> Option<Self> {
-        let stored = cluster.dynamic_api(name.kind).get(&name.name).await.ok()?;
-        let object = serde_json::to_value(stored.object).ok()?;
-        if str_at(&object, "/status/state") != "Available" {
-            return None;
-        }
-        Self::in_cluster(connection, cluster, name.kind, &object, true, None).await
-    }
-
-    /// Makes the forecast for a manifest without contacting a cluster. `object` is the manifest
-    /// with defaults applied.
-    pub fn offline(
-        kind: Kind,
-        object: &Value,
-        rolls_from: Option<&Value>,
-        namespace: Option<&str>,
-    ) -> Option<Self> {
-        let subject = Subject {
-            kind: kind.into(),
-            object,
-            pods: &[],
-            is_applied: false,
-            rolls_from,
-        };
-        Some(Self {
-            forecast: forecast(subject, None)?,
-            target: target(kind, object, namespace),
-            is_applied: false,
-        })
-    }
-
-    /// Makes the forecast for `object`. `is_applied` is true if it is a stored set, and false if it
-    /// is the result of a dry run. `rolls_from` is the stored set that `object` would replace, if
-    /// that starts a rollout.
-    pub async fn in_cluster(
-        connection: &Connection,
-        cluster: &Cluster,
-        kind: Kind,
-        object: &Value,
-        is_applied: bool,
-        rolls_from: Option<&Value>,
-    ) -> Option<Self> {
-        let namespace = str_at(object, "/metadata/namespace");
-        let selector = format!("{}={}", kind.name_label(), str_at(object, "/metadata/name"));
-        let (pods, capacity) = fetch::fetch(&cluster.client, namespace, &selector).await;
-        let subject = Subject {
-            kind: kind.into(),
-            object,
-            pods: &pods,
-            is_applied,
-            rolls_from,
-        };
-        Some(Self {
-            forecast: forecast(subject, capacity.as_ref())?,
-            target: target(kind, object, Some(namespace)) + &connection.cluster_flags(),
-            is_applied,
-        })
-    }
-}
-
-fn target(kind: Kind, object: &Value, namespace: Option<&str>) -> String {
-    let set = format!("{}/{}", kind.short_name(), str_at(object, "/metadata/name"));
-    match namespace {
-        Some(namespace) => format!("{set} -n {namespace}"),
-        None => set,
+        format!("{text}\n{}", render(entry, *manager, flags, width, colors))
     }
 }
 

@@ -189,20 +189,14 @@ impl Table {
         self.lines.push(Line::Text(style, text.into()));
     }
 
-    /// Renders the table without a width limit. A row continues on the next line only after a cell
-    /// that is wider than [`MAX_COLUMN_WIDTH`].
+    /// Renders the table. A row continues on the next line only after a cell that is wider than
+    /// [`MAX_COLUMN_WIDTH`].
     pub fn render(&self, colors: Colors) -> String {
-        self.render_within(usize::MAX, colors)
-    }
-
-    /// Renders the table in `max_width` columns. A row that is too long continues on the next line,
-    /// so that every cell stays whole.
-    pub fn render_within(&self, max_width: usize, colors: Colors) -> String {
-        let widths = self.widths(MAX_COLUMN_WIDTH.min(max_width / 2));
+        let widths = self.widths(MAX_COLUMN_WIDTH);
         let mut text = String::new();
         for line in &self.lines {
             match line {
-                Line::Row(cells) => text.push_str(&render_row(cells, &widths, max_width, colors)),
+                Line::Row(cells) => text.push_str(&render_row(cells, &widths, colors)),
                 Line::Text(style, line) => text.push_str(&colors.paint(*style, line)),
             }
             text.push('\n');
@@ -262,12 +256,12 @@ fn fitting_columns(widths: &[usize], max_width: usize) -> usize {
     widths.len()
 }
 
-fn render_row(cells: &[Cell], widths: &[usize], max_width: usize, colors: Colors) -> String {
+fn render_row(cells: &[Cell], widths: &[usize], colors: Colors) -> String {
     let mut row = String::new();
     let (mut column_start, mut line_end) = (0, 0);
     for (Cell(text, style), width) in cells.iter().zip(widths) {
         let length = text.chars().count();
-        let start = max_width.saturating_sub(length).min(column_start);
+        let start = column_start;
         column_start += width + COLUMN_GAP;
         if text.is_empty() {
             continue;

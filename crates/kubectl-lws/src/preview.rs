@@ -19,6 +19,7 @@ use std::slice::from_ref;
 
 use anyhow::Result;
 use lws_core::forecast::restart;
+use serde_json::json;
 
 use self::fetch::DryRun;
 use self::report::{Against, Report};
@@ -123,7 +124,16 @@ fn offline(
         report.add_update(old, &new, restarts_pods)?;
     }
     let rolls_from = old.as_ref().filter(|_| report.restarts_pods == Some(true));
-    let forecast = Section::offline(manifest.kind, &new, rolls_from, namespace);
+    let mut set = Manifest {
+        kind: manifest.kind,
+        object: new,
+    };
+    // Admission has set a default namespace, which the printed commands must not name.
+    json_patch::merge(
+        &mut set.object,
+        &json!({"metadata": {"namespace": namespace}}),
+    );
+    let forecast = Section::offline(&set, rolls_from);
     Ok(WithForecast { report, forecast })
 }
 
@@ -157,6 +167,7 @@ async fn live(
         report.add_update(old, &new, fetch::restarts_pods(cluster, kind, &new).await?)?;
     }
     let rolls_from = old.as_ref().filter(|_| report.restarts_pods == Some(true));
-    let forecast = Section::in_cluster(connection, cluster, kind, &new, false, rolls_from).await;
+    let set = Manifest { kind, object: new };
+    let forecast = Section::for_manifest(connection, cluster, &set, rolls_from).await;
     Ok(WithForecast { report, forecast })
 }

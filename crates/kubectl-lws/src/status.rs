@@ -2,7 +2,7 @@
 //!
 //! [`fetch`] reads a [`snapshot`], [`report`] and [`roles`] build the tree, and [`reasons`]
 //! explains what is not ready. [`render`] formats the result, and uses [`causes`] to print a shared
-//! cause only once. An available set also gets a [forecast](crate::forecast).
+//! cause only once. A set that serves also gets the outcomes of its [forecast](crate::forecast).
 
 mod causes;
 mod fetch;

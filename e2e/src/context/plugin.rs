@@ -17,6 +17,8 @@ use crate::cluster::{build_plugin, plugin_command};
 pub struct CommandOutput {
     /// Whether the exit code was 0.
     pub success: bool,
+    /// The exit code, or `None` if a signal ended the plugin.
+    pub code: Option<i32>,
     /// The standard output.
     pub stdout: String,
     /// The standard error.
@@ -54,6 +56,7 @@ impl TestContext {
         let output = child.wait_with_output().await?;
         Ok(CommandOutput {
             success: output.status.success(),
+            code: output.status.code(),
             stdout: String::from_utf8_lossy(&output.stdout).into_owned(),
             stderr: String::from_utf8_lossy(&output.stderr).into_owned(),
         })

@@ -1,5 +1,5 @@
-//! The part of the demo in which a set gets the policies that `kubectl lws status` recommends, and
-//! then serves through a node drain.
+//! The part of the demo in which a set gets the policies that `kubectl lws forecast` recommends,
+//! and then serves through a node drain.
 
 use std::path::Path;
 use std::process::Command;
@@ -9,7 +9,7 @@ use lws_api::names::label;
 use lws_testenv::{Interrupt, Manager, START_AFTER, Target};
 use serde_json::{Value, json};
 
-use super::{status_command, wait_until};
+use super::{plugin_command, wait_until};
 use crate::cluster::exports;
 use crate::repository;
 
@@ -19,31 +19,31 @@ pub const RESOURCE: &str = "lws/single";
 /// The name of its leader.
 const LEADER: &str = "single-0";
 
-/// Creates a set without policies, and runs the command that its status prints.
+/// Creates a set without policies, and runs the command that its forecast prints.
 pub fn prepare(
     target: &Target,
     plugin: &Path,
     manager: &Manager,
     interrupt: &Interrupt,
 ) -> Result<()> {
-    // Only an available set has a forecast.
-    let show_status_when = |condition: &str| -> Result<String> {
+    let show_forecast_when = |condition: &str| -> Result<String> {
         let field = format!(r#".status.conditions[?(@.type=="{condition}")].status"#);
         let path = format!("-ojsonpath={{.status.state}} {{{field}}}");
         let description = format!("{NAME} is {condition}");
         wait_until(manager, interrupt, &description, || {
             Ok(target.kubectl(&["get", RESOURCE, &path])?.trim() == "Available True")
         })?;
-        let status = repository::output(&mut status_command(target, plugin, NAME))?;
-        print!("\n$ kubectl lws status {NAME}\n{status}");
-        Ok(status)
+        let mut command = plugin_command(target, plugin, &["forecast", NAME]);
+        let forecast = repository::output(&mut command)?;
+        print!("\n$ kubectl lws forecast {NAME}\n{forecast}");
+        Ok(forecast)
     };
 
     println!("{RESOURCE} has one group of two pods, and no policies.");
     target.apply(&[set()])?;
-    let status = show_status_when("Available")?;
+    let forecast = show_forecast_when("Available")?;
 
-    let command = annotate_command(&status).context("the status recommends no annotation")?;
+    let command = annotate_command(&forecast).context("the forecast recommends no annotation")?;
     println!("\n$ {command}");
     let setup = exports(target.kubeconfig(), &[target.kubectl_path(), plugin]).join("\n");
     repository::run(
@@ -51,7 +51,7 @@ pub fn prepare(
             .arg("-c")
             .arg(format!("{setup}\n{command}")),
     )?;
-    show_status_when("DisruptionProtected")?;
+    show_forecast_when("DisruptionProtected")?;
     Ok(())
 }
 
@@ -106,9 +106,9 @@ fn set() -> Value {
     })
 }
 
-/// Returns the first `kubectl annotate` command in a status. It ends with its quoted value.
-fn annotate_command(status: &str) -> Option<&str> {
-    let rest = status.get(status.find("kubectl annotate ")?..)?;
+/// Returns the first `kubectl annotate` command in a forecast. It ends with its quoted value.
+fn annotate_command(forecast: &str) -> Option<&str> {
+    let rest = forecast.get(forecast.find("kubectl annotate ")?..)?;
     let (closing_quote, _) = rest.match_indices('\'').nth(1)?;
     rest.get(..=closing_quote)
 }
@@ -155,9 +155,10 @@ mod tests {
 
     #[test]
     fn annotate_command_spans_lines_and_ends_with_its_value() {
-        let command = "kubectl annotate lws/a key='{\n    b: {},\n    c: {}}'";
-        let status = format!("  - Add these:\n  {command}\n  kubectl patch lws/a -p '[]'\n");
-        assert_eq!(annotate_command(&status), Some(command));
+        let command =
+            "kubectl annotate lws/a key='{\n    b: {}, # does b\n    c: {}, # does c\n  }'";
+        let forecast = format!("  - Add these:\n  {command}\n  kubectl patch lws/a -p '[]'\n");
+        assert_eq!(annotate_command(&forecast), Some(command));
         assert_eq!(annotate_command("kubectl patch lws/a -p '[]'"), None);
     }
 }

@@ -1,12 +1,14 @@
 //! Builds a value of the `overrides` annotation that contains the advised changes and passes
 //! admission without a warning.
 
+use lws_api::names::annotation::OVERRIDES;
 use lws_api::template::PodTemplate;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::set::{Set, Unit};
+use super::set::{Set, Subject, Unit, annotation_of};
 use crate::admission::set::lws::startup_probe_seconds;
+use crate::admission::set::mutate;
 use crate::model::Kind;
 use crate::model::json::raw;
 
@@ -28,7 +30,7 @@ capacityPolicy: {}
 /// The `waitForReplacementSeconds` in [`OVERRIDES_WITH_CAPACITY`].
 pub const WAIT_SECONDS: i64 = 720;
 /// The `startupDeadlineSeconds` in [`OVERRIDES_WITH_CAPACITY`] and [`OVERRIDES_WITHOUT_CAPACITY`].
-const STARTUP_SECONDS: i64 = 3600;
+pub(super) const STARTUP_SECONDS: i64 = 3600;
 /// The seconds by which the advised `progressDeadlineSeconds` exceeds `startupDeadlineSeconds`.
 const PROGRESS_MARGIN_SECONDS: i64 = 600;
 
@@ -104,10 +106,30 @@ impl PolicyChange {
     }
 }
 
-/// Returns the set's `overrides` annotation with the `changes` applied. Also adds or raises the
-/// startup and progress deadlines where necessary.
+/// Returns the set's `overrides` annotation with the `changes` applied.
 pub(super) fn with_changes(set: &Set<'_>, changes: &[PolicyChange]) -> String {
     let mut fields = set.overrides.clone().unwrap_or_else(|| json!({}));
+    json_patch::merge(&mut fields, &changed_fields(set, changes));
+    to_yaml(&fields)
+}
+
+/// Returns the set's object as the webhook of lws would store it. `overrides` replaces the value of
+/// the annotation.
+pub(super) fn admitted(subject: Subject<'_>, overrides: Option<&str>) -> Value {
+    let mut object = subject.object.clone();
+    let Some(overrides) = overrides.or(annotation_of(subject.object, OVERRIDES)) else {
+        return object;
+    };
+    let annotation = json!({"metadata": {"annotations": {OVERRIDES: overrides}}});
+    json_patch::merge(&mut object, &annotation);
+    let mutated = mutate(subject.kind, &object, Some(subject.object), "kubectl");
+    mutated.map_or(object, |it| it.object)
+}
+
+/// Returns the fields that the `changes` set, as a partial spec. Also adds or raises the startup and
+/// progress deadlines where necessary.
+pub(super) fn changed_fields(set: &Set<'_>, changes: &[PolicyChange]) -> Value {
+    let mut fields = json!({});
     for change in changes {
         json_patch::merge(&mut fields, &change.fields());
     }
@@ -119,7 +141,7 @@ pub(super) fn with_changes(set: &Set<'_>, changes: &[PolicyChange]) -> String {
     if let Some(seconds) = progress_deadline(set, changes, startup) {
         json_patch::merge(&mut fields, &json!({"progressDeadlineSeconds": seconds}));
     }
-    to_yaml(&fields)
+    fields
 }
 
 /// Formats `fields` as YAML with one top-level key per line. The text contains no single quote, so

@@ -3,209 +3,149 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
+use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{annotation, label};
 use lws_api::template::PodTemplate;
-use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::set::{Set, Unit, annotation_of, label_of, name_of, node_of};
-use super::verdict::UnknownReason;
+use super::cluster::{NodeUsage, Snapshot};
+use super::set::{Set, Unit, annotation_of, label_of, namespace_of, node_of};
+use super::verdict::{MissingCapacity, UnknownReason};
 use crate::model::json::{CONTAINER_LISTS, list_at, list_at_mut, raw, str_at};
-use crate::model::wire::WireNode;
-use crate::model::{MAX_CONSTRAINT_BYTES, Node, NodeFilter, PodSelector, Quantity};
+use crate::model::{MAX_CONSTRAINT_BYTES, NodeFilter, Quantity};
 use crate::resources::affinity::leader_topology;
 use crate::resources::requests::Requests;
 
 const AFFINITY: &str = "/spec/affinity/podAffinity/requiredDuringSchedulingIgnoredDuringExecution";
-const ANTI_AFFINITY: &str =
+pub(super) const ANTI_AFFINITY: &str =
     "/spec/affinity/podAntiAffinity/requiredDuringSchedulingIgnoredDuringExecution";
+/// The prefix of the resources that stand for host ports. A node has one of each.
+pub(super) const HOST_PORT: &str = "hostPort:";
+/// The amount 1 in [`ResourceAmounts`].
+pub(super) const ONE: i128 = 1_000_000_000;
 
 /// Amounts by resource name, in units of 10^-9.
 pub(super) type ResourceAmounts = BTreeMap<String, i128>;
-
-/// The Kubernetes objects from which free capacity is estimated, as JSON.
-#[derive(Clone, Debug, Default)]
-pub struct Cluster {
-    /// All nodes.
-    pub nodes: Vec<Value>,
-    /// The pods that have not finished, in all namespaces.
-    pub pods: Vec<Value>,
-    /// The ResourceQuotas of the set's namespace, or `None` if they could not be listed.
-    pub quotas: Option<Vec<Value>>,
-    /// The PersistentVolumeClaims of the set's namespace. May be incomplete.
-    pub claims: Vec<Value>,
-    /// The PersistentVolumes. May be incomplete.
-    pub volumes: Vec<Value>,
-}
-
-/// The nodes of a cluster.
-pub(super) struct Nodes<'a> {
-    by_name: BTreeMap<&'a str, &'a Value>,
-    /// The nodes that accept new pods.
-    open: Vec<(&'a Value, Node)>,
-    /// The required anti-affinity terms of existing pods that can apply to the set's namespace.
-    repulsions: Vec<Repulsion<'a>>,
-}
-
-/// A required anti-affinity term of a running pod.
-struct Repulsion<'a> {
-    topology: &'a str,
-    domain: &'a str,
-    selector: PodSelector,
-    /// Whether the pod that has this term belongs to the set.
-    is_own: bool,
-}
-
-impl<'a> Nodes<'a> {
-    pub fn new(set: &Set<'_>, cluster: &'a Cluster) -> Self {
-        let all = cluster.nodes.iter();
-        let mut nodes = Self {
-            by_name: all.clone().map(|node| (name_of(node), node)).collect(),
-            open: all.filter_map(|it| Some((it, if_open(it)?))).collect(),
-            repulsions: Vec::new(),
-        };
-        let (name_key, name) = set.name_label();
-        for pod in &cluster.pods {
-            for term in list_at(pod, ANTI_AFFINITY) {
-                let is_near = set.shares_namespace(pod);
-                let names_others =
-                    term["namespaces"].is_array() || term["namespaceSelector"].is_object();
-                let topology = str_at(term, "/topologyKey");
-                let domain = nodes.domain(node_of(pod), topology);
-                if (is_near || names_others)
-                    && !domain.is_empty()
-                    && let Ok(selector) = LabelSelector::deserialize(&term["labelSelector"])
-                {
-                    nodes.repulsions.push(Repulsion {
-                        topology,
-                        domain,
-                        selector: PodSelector(selector),
-                        is_own: is_near && label_of(pod, name_key) == name,
-                    });
-                }
-            }
-        }
-        nodes
-    }
-
-    /// Returns the allocatable resources of the node with this name.
-    pub fn allocatable(&self, node: &str) -> ResourceAmounts {
-        let node = self.by_name.get(node);
-        node.map(|it| amounts(raw(it, "/status/allocatable")))
-            .unwrap_or_default()
-    }
-
-    /// Returns the value that the node with this name has for the label `topology`.
-    pub fn domain(&self, node: &str, topology: &str) -> &'a str {
-        let node = self.by_name.get(node).copied();
-        node.map_or("", |node| label_of(node, topology))
-    }
-
-    fn report(&self, resource: &str) -> bool {
-        let mut nodes = self.by_name.values();
-        nodes.any(|node| !raw(node, "/status/allocatable")[resource].is_null())
-    }
-}
-
-/// Decodes a node. Returns `None` if the node is cordoned, is not ready, or has a taint for a node
-/// condition such as memory pressure.
-fn if_open(object: &Value) -> Option<Node> {
-    let node = Node::from(serde_json::from_str::<WireNode>(&object.to_string()).ok()?);
-    // `Node::taints` omits the taints for node conditions, so detect them by comparing the counts.
-    let taints = list_at(object, "/spec/taints").iter();
-    let repelling = taints
-        .filter(|it| it["effect"] != "PreferNoSchedule")
-        .count();
-    let is_healthy = node.state.ready_since().is_some() && repelling == node.taints.len();
-    (is_healthy && !node.is_cordoned).then_some(node)
-}
 
 /// The requirements of one additional group of a role or sub-role.
 pub(super) struct GroupNeeds<'a> {
     pub unit: &'a Unit<'a>,
     /// The requirements of the leader and of the workers, with the larger pod first.
     pub pods: Vec<PodNeeds<'a>>,
+    /// With exclusive placement, the topology domains that already contain a group.
+    pub occupied_domains: BTreeSet<&'a str>,
     /// A scheduling constraint of the group that the estimate does not model, if any.
     pub unknown_reason: Option<UnknownReason>,
+    /// Whether a pod mounts a PersistentVolumeClaim whose volume could not be read.
+    pub has_unknown_volume: bool,
+    /// Whether the role has several groups that do not run yet, and one node could get a pod of
+    /// each. `None` if that depends on nodes that could not be listed.
+    pub may_share_node: Option<bool>,
 }
 
 /// The requirements of the pods that are created from one template.
 pub(super) struct PodNeeds<'a> {
+    pub is_leader: bool,
     /// The number of these pods in a group.
     pub count: u64,
-    /// The resource requests of one pod, including 1 for the node's `pods` resource.
+    /// The resource requests of one pod, including its host ports and 1 for the node's `pods`.
     pub requests: ResourceAmounts,
     /// The resource limits of one pod. They matter only for ResourceQuotas.
     pub limits: ResourceAmounts,
     /// The extended resources of one pod, such as GPUs.
     pub devices: BTreeMap<String, u64>,
-    /// The nodes that satisfy the pod's scheduling constraints, regardless of free resources.
-    pub pool: BTreeSet<&'a str>,
+    /// The pod can preempt the pods whose priority is below this value.
+    pub preempts_below: i64,
+    /// The indexes of the nodes on which one such pod fits, if necessary by preemption.
+    pub pool: BTreeSet<usize>,
     /// The number of existing pods of this template on each node.
     pub hosts: BTreeMap<&'a str, u64>,
+    /// Whether a recreated pod needs a volume that is tied to the old pod's node.
+    pub keeps_local_volume: bool,
+    /// Whether the pods of an additional group need that volume too.
+    pub shares_local_volume: bool,
 }
 
 impl<'a> GroupNeeds<'a> {
-    pub fn new(set: &Set<'_>, unit: &'a Unit<'a>, cluster: &Cluster, nodes: &Nodes<'a>) -> Self {
+    pub fn new(set: &Set<'_>, unit: &'a Unit<'a>, snapshot: &'a Snapshot<'a>) -> Self {
+        let namespace = namespace_of(set.subject.object);
         let templates = &unit.spec.leader_worker_template;
-        let leaders = Vec::from_iter(unit.groups.iter().map(|group| group.leader));
-        let workers = Vec::from_iter(unit.groups.iter().flat_map(|group| group.workers.clone()));
-        let mut kinds = vec![(1, templates.leader_template(), &unit.leader, leaders)];
+        let mut kinds = vec![(true, templates.leader_template(), &unit.leader)];
         if unit.workers() > 0 {
-            kinds.push((
-                unit.workers(),
-                &templates.worker_template,
-                &unit.worker,
-                workers,
-            ));
+            kinds.push((false, &templates.worker_template, &unit.worker));
         }
-        let (mut pods, mut unknown_reason) = (Vec::new(), unknown_reason_of_unit(unit));
-        for (count, template, pod, running) in kinds {
-            let template = template.to_value();
-            unknown_reason = unknown_reason.or(unknown_reason_of_pod(&template, pod, cluster));
-            let mut needs = PodNeeds::new(count, pod, &running);
-            for device in needs.devices.keys().filter(|it| !nodes.report(it)) {
-                // No node reports this device, but a DRA driver may provide it. Ignore the request,
-                // and report the estimate as unknown.
-                needs.requests.remove(device);
-                unknown_reason = unknown_reason.or(Some(UnknownReason::Devices));
-            }
-            let template = constraints(set, unit, &template, pod);
-            let devices = BTreeSet::from_iter(needs.devices.keys().cloned());
-            let strict = NodeFilter::new(&template, &[]);
-            let lenient = NodeFilter::new(&template, &[]).requesting(&devices);
-            let repelled = repelled_domains(set, unit, pod, nodes);
-            for &(object, ref node) in &nodes.open {
-                let mut domains = repelled.iter();
-                if domains.any(|(key, values)| values.contains(label_of(object, key))) {
-                    continue;
-                }
-                if strict.accepts(node) {
-                    needs.pool.insert(name_of(object));
-                } else if !set.subject.is_applied && lenient.accepts(node) {
-                    needs.pool.insert(name_of(object));
-                    unknown_reason = unknown_reason.or(Some(UnknownReason::Tolerations));
-                }
-            }
-            pods.push(needs);
-        }
-        pods.sort_by_key(|needs| Reverse(needs.size()));
-        Self {
+        let domains = |topology| snapshot.domains_with_groups(namespace, topology);
+        let mut group = Self {
             unit,
-            pods,
-            unknown_reason,
+            pods: Vec::new(),
+            occupied_domains: unit.topology().map(domains).unwrap_or_default(),
+            unknown_reason: unknown_reason_of_unit(unit),
+            has_unknown_volume: false,
+            may_share_node: Some(false),
+        };
+        for (is_leader, template, pod) in kinds {
+            let template = template.to_value();
+            let mut needs = PodNeeds::new(unit, is_leader, pod);
+            let of_pod = unknown_reason_of_pod(&template, pod, namespace, snapshot);
+            let of_nodes = needs.find_pool(set, unit, &template, pod, snapshot);
+            group.unknown_reason = group.unknown_reason.or(of_pod).or(of_nodes);
+            for claim in claims_of(pod) {
+                let Some((_, volume)) = snapshot.bound_claim(namespace, claim) else {
+                    group.has_unknown_volume = true;
+                    continue;
+                };
+                if is_local(volume, node_of(pod), snapshot) {
+                    // The template names a claim that all groups share. Any other claim comes from
+                    // `volumeClaimTemplates`, and follows the pod's name.
+                    let is_shared = claims_of(&template).any(|name| name == claim);
+                    needs.shares_local_volume |= is_shared;
+                    needs.keeps_local_volume |=
+                        is_shared || unit.spec.group_identity() == GroupIdentity::Ordinal;
+                }
+            }
+            group.pods.push(needs);
         }
+        group.pods.sort_by_key(|needs| Reverse(needs.size()));
+        group.may_share_node = group.may_share_node(set, snapshot);
+        group
+    }
+
+    /// Describes that only `fitting` pods of the group fit on the nodes.
+    pub fn lacks_nodes(&self, fitting: u64) -> MissingCapacity {
+        let largest = self.pods.first().map(|it| it.devices.clone());
+        MissingCapacity::Nodes {
+            role: self.unit.name.clone(),
+            pods: self.unit.workers() + 1,
+            fitting,
+            devices: largest.unwrap_or_default(),
+        }
+    }
+
+    fn may_share_node(&self, set: &Set<'_>, snapshot: &Snapshot<'_>) -> Option<bool> {
+        let groups = self.unit.replicas * set.slices;
+        let is_spread = self.unit.topology().is_some()
+            || self.unknown_reason == Some(UnknownReason::Affinity)
+            || (set.slice_topology.is_some() && set.slices > 1);
+        let missing: u64 = (0..set.slices).map(|it| self.unit.missing_groups(it)).sum();
+        if set.subject.is_applied || groups == 1 || missing == 0 || is_spread {
+            return Some(false);
+        }
+        snapshot.cluster.nodes.as_ref()?;
+        Some(self.pods.iter().any(|pods| {
+            let mut nodes = pods.pool.iter().filter_map(|&it| snapshot.nodes.get(it));
+            nodes.any(|node| pods.slots(|resource| node.free(resource, i64::MIN)) >= missing.max(2))
+        }))
     }
 }
 
 impl<'a> PodNeeds<'a> {
-    /// Returns the requirements of `count` pods like `pod`. The caller fills in `pool`.
-    fn new(count: u64, pod: &Value, running: &[&'a Value]) -> Self {
+    /// Returns the requirements of the leader or the workers of a group, which are like `pod`.
+    fn new(unit: &Unit<'a>, is_leader: bool, pod: &Value) -> Self {
         let mut hosts = BTreeMap::new();
-        for &pod in running {
+        for pod in unit.groups.iter().flat_map(|it| it.members(is_leader)) {
             *hosts.entry(node_of(pod)).or_insert(0) += 1;
         }
+        hosts.remove("");
         // To compute the pod's limits, remove its requests, which then default to the limits.
         let mut only_limits = pod.clone();
         for list in CONTAINER_LISTS {
@@ -215,14 +155,78 @@ impl<'a> PodNeeds<'a> {
                 }
             }
         }
+        let preempts_below = match raw(pod, "/spec/priority").as_i64() {
+            _ if raw(pod, "/spec/preemptionPolicy") == "Never" => i64::MIN,
+            Some(priority) => priority,
+            // A template has only the name of its PriorityClass, whose value may be any.
+            None if raw(pod, "/spec/priorityClassName").is_string() => i64::MAX,
+            None => 0,
+        };
         Self {
-            count,
+            is_leader,
+            count: if is_leader { 1 } else { unit.workers() },
             requests: requests_of(pod),
             limits: requests_of(&only_limits),
             devices: devices_of(pod),
+            preempts_below,
             pool: BTreeSet::new(),
             hosts,
+            keeps_local_volume: false,
+            shares_local_volume: false,
         }
+    }
+
+    /// Fills in `pool`. Returns why the pool may contain nodes on which the pod cannot run.
+    fn find_pool(
+        &mut self,
+        set: &Set<'_>,
+        unit: &Unit<'_>,
+        template: &Value,
+        pod: &Value,
+        snapshot: &Snapshot<'_>,
+    ) -> Option<UnknownReason> {
+        snapshot.cluster.nodes.as_ref()?;
+        let mut unknown_reason = None;
+        for device in self.devices.keys() {
+            if !snapshot
+                .nodes
+                .iter()
+                .any(|it| it.allocatable.contains_key(device))
+            {
+                // No node reports this device, but a DRA driver may provide it. Ignore the request,
+                // and report the estimate as unknown.
+                self.requests.remove(device);
+                unknown_reason = Some(UnknownReason::Devices);
+            }
+        }
+        let constraints = constraints(set, unit, template, pod);
+        let devices = BTreeSet::from_iter(self.devices.keys().cloned());
+        let strict = NodeFilter::new(&constraints, &[]);
+        let lenient = NodeFilter::new(&constraints, &[]).requesting(&devices);
+        let repelled = repelled_domains(set, unit, pod, snapshot);
+        let mut pool = Vec::new();
+        for (index, usage) in snapshot.nodes.iter().enumerate() {
+            let Some(node) = &usage.if_open else { continue };
+            let is_tolerated = strict.accepts(node);
+            let mut domains = repelled.iter();
+            if (is_tolerated || (!set.subject.is_applied && lenient.accepts(node)))
+                && self.fits_on(usage)
+                && !domains.any(|(key, values)| values.contains(label_of(usage.object, key)))
+            {
+                pool.push(index);
+                if !is_tolerated {
+                    unknown_reason = unknown_reason.or(Some(UnknownReason::Tolerations));
+                }
+            }
+        }
+        self.pool = BTreeSet::from_iter(pool);
+        unknown_reason
+    }
+
+    /// Returns whether one such pod fits on a node, if necessary by preemption.
+    fn fits_on(&self, node: &NodeUsage<'_>) -> bool {
+        let mut requests = self.requests.iter();
+        requests.all(|(name, amount)| *amount <= node.free(name, self.preempts_below).max(0))
     }
 
     /// Returns the number of devices of one pod.
@@ -230,12 +234,11 @@ impl<'a> PodNeeds<'a> {
         self.devices.values().copied().fold(0, u64::saturating_add)
     }
 
-    /// Returns how many of these pods fit into the `free` resources of a node.
-    pub fn slots(&self, free: &ResourceAmounts) -> u64 {
-        let slots = self
-            .requests
-            .iter()
-            .filter_map(|(resource, amount)| free.get(resource).unwrap_or(&0).checked_div(*amount));
+    /// Returns how many of these pods fit on a node. `free` returns the node's free amount of a
+    /// resource.
+    pub fn slots(&self, free: impl Fn(&str) -> i128) -> u64 {
+        let requests = self.requests.iter();
+        let slots = requests.filter_map(|(resource, amount)| free(resource).checked_div(*amount));
         u64::try_from(slots.min().unwrap_or(0)).unwrap_or(0)
     }
 }
@@ -268,7 +271,22 @@ pub(super) fn devices_of(pod: &Value) -> BTreeMap<String, u64> {
 /// Returns what a pod takes from the allocatable resources of its node.
 pub(super) fn requests_of(pod: &Value) -> ResourceAmounts {
     let mut requests = amounts(&json!(effective_requests(pod)));
-    requests.insert("pods".to_owned(), 1_000_000_000);
+    requests.insert("pods".to_owned(), ONE);
+    // With `hostNetwork`, the API server copies each `containerPort` of a pod to its `hostPort`. It
+    // does not do so in a template.
+    let field = if raw(pod, "/spec/hostNetwork") == true {
+        "containerPort"
+    } else {
+        "hostPort"
+    };
+    for container in CONTAINER_LISTS.iter().flat_map(|list| list_at(pod, list)) {
+        for port in list_at(container, "/ports") {
+            if let Some(number @ 1..) = port[field].as_u64() {
+                let protocol = port["protocol"].as_str().unwrap_or("TCP");
+                requests.insert(format!("{HOST_PORT}{protocol}/{number}"), ONE);
+            }
+        }
+    }
     requests
 }
 
@@ -311,9 +329,10 @@ fn repelled_domains<'a>(
     set: &Set<'_>,
     unit: &Unit<'_>,
     pod: &Value,
-    nodes: &Nodes<'a>,
+    snapshot: &Snapshot<'a>,
 ) -> BTreeMap<&'a str, BTreeSet<&'a str>> {
-    let (name_key, name) = set.name_label();
+    let (name_key, name) = set.subject.name_label();
+    let namespace = namespace_of(set.subject.object);
     let value_of = |key: &str| match key {
         label::GROUP_KEY => Some("new"),
         key if key == name_key => Some(name),
@@ -323,9 +342,16 @@ fn repelled_domains<'a>(
     // estimator models that placement separately.
     let placements = [unit.topology(), set.slice_topology.as_deref()];
     let mut domains: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-    for it in &nodes.repulsions {
-        let is_own_placement = it.is_own && placements.contains(&Some(it.topology));
-        if !is_own_placement && it.selector.matches(value_of) {
+    for it in &snapshot.repulsions {
+        let is_own_placement = || {
+            placements.contains(&Some(it.topology))
+                && namespace_of(it.pod) == namespace
+                && label_of(it.pod, name_key) == name
+        };
+        if it.namespace.is_none_or(|selected| selected == namespace)
+            && it.selector.matches(value_of)
+            && !is_own_placement()
+        {
             domains.entry(it.topology).or_default().insert(it.domain);
         }
     }
@@ -356,16 +382,12 @@ fn unknown_reason_of_unit(unit: &Unit<'_>) -> Option<UnknownReason> {
 fn unknown_reason_of_pod(
     template: &Value,
     pod: &Value,
-    cluster: &Cluster,
+    namespace: &str,
+    snapshot: &Snapshot<'_>,
 ) -> Option<UnknownReason> {
     let has = |object: &Value, list: &str| !list_at(object, list).is_empty();
     let mut spread = list_at(pod, "/spec/topologySpreadConstraints").iter();
     let mut volumes = list_at(pod, "/spec/volumes").iter();
-    let mut claims = volumes
-        .clone()
-        .filter_map(|it| raw(it, "/persistentVolumeClaim/claimName").as_str());
-    let containers = list_at(pod, "/spec/containers").iter();
-    let mut ports = containers.flat_map(|container| list_at(container, "/ports"));
     if !matches!(str_at(pod, "/spec/schedulerName"), "" | "default-scheduler")
         || has(template, "/spec/schedulingGates")
         || raw(pod, "/spec/schedulingGroup").is_object()
@@ -379,14 +401,10 @@ fn unknown_reason_of_pod(
         || raw(pod, "/spec/affinity").to_string().len() > MAX_CONSTRAINT_BYTES
     {
         Some(UnknownReason::Affinity)
-    } else if claims.any(|name| !is_shared(name, cluster))
+    } else if claims_of(pod).any(|name| !is_mountable_everywhere(namespace, name, snapshot))
         || volumes.any(|it| it["ephemeral"].is_object())
     {
         Some(UnknownReason::Volumes)
-    } else if ports
-        .any(|port| raw(pod, "/spec/hostNetwork") == true || port["hostPort"].is_number())
-    {
-        Some(UnknownReason::HostPorts)
     } else {
         None
     }
@@ -394,13 +412,37 @@ fn unknown_reason_of_pod(
 
 /// Returns whether every node can mount the named PersistentVolumeClaim. The access mode alone is
 /// not enough, because a shared volume can still have a node affinity, for example to one zone.
-fn is_shared(name: &str, cluster: &Cluster) -> bool {
-    let Some(claim) = cluster.claims.iter().find(|it| name_of(it) == name) else {
+fn is_mountable_everywhere(namespace: &str, name: &str, snapshot: &Snapshot<'_>) -> bool {
+    let Some((claim, volume)) = snapshot.bound_claim(namespace, name) else {
         return false;
     };
     let mut modes = list_at(claim, "/spec/accessModes").iter();
-    let bound = str_at(claim, "/spec/volumeName");
-    let volume = cluster.volumes.iter().find(|it| name_of(it) == bound);
     modes.any(|mode| matches!(mode.as_str(), Some("ReadWriteMany" | "ReadOnlyMany")))
-        && volume.is_some_and(|it| raw(it, "/spec/nodeAffinity").is_null())
+        && raw(volume, "/spec/nodeAffinity").is_null()
+}
+
+/// Returns whether the node affinity of a PersistentVolume selects no usable node except `node`.
+fn is_local(volume: &Value, node: &str, snapshot: &Snapshot<'_>) -> bool {
+    let required = raw(volume, "/spec/nodeAffinity/required");
+    if required.is_null() {
+        return false;
+    }
+    let pod = PodTemplate::new(json!({"spec": {
+        "affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": required}},
+        "tolerations": [{"operator": "Exists"}],
+    }}));
+    let filter = NodeFilter::new(&pod, &[]);
+    let others = snapshot.nodes.iter().filter(|it| it.name != node);
+    let selected = others
+        .filter_map(|it| it.if_open.as_ref())
+        .filter(|it| filter.accepts(it));
+    // A pod template has no node yet, so its volume may be local to any one node.
+    let allowed = usize::from(node.is_empty());
+    snapshot.cluster.nodes.is_some() && selected.take(2).count() <= allowed
+}
+
+/// Iterates over the names of the PersistentVolumeClaims that a pod or a template mounts.
+fn claims_of(pod: &Value) -> impl Iterator<Item = &str> {
+    let volumes = list_at(pod, "/spec/volumes").iter();
+    volumes.filter_map(|it| raw(it, "/persistentVolumeClaim/claimName").as_str())
 }

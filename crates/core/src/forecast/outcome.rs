@@ -4,12 +4,14 @@
 use std::collections::BTreeSet;
 use std::iter::zip;
 
-use lws_api::leaderworkerset::GroupIdentity;
+use lws_api::leaderworkerset::{GroupIdentity, GroupReplacementPolicy};
 use serde::Serialize;
 
-use super::capacity::{Capacities, CapacityWithoutNode};
-use super::requests::grace_seconds;
+use super::capacity::{Capacities, CapacityWithoutNodes, Reserved};
+use super::cluster::{Controller, Snapshot};
+use super::requests::{failed_stop_seconds, grace_seconds, planned_stop_seconds};
 use super::set::{Set, Unit};
+use super::verdict::{Capacity, MissingCapacity};
 use crate::controllers::disaggregatedset::planner::{
     Outage, ReplicaCounts, RoleState, SliceRollout,
 };
@@ -19,6 +21,9 @@ use crate::policies::disruption::budget_spec::min_available;
 
 /// The seconds after which Kubernetes evicts the pods of a lost node by default.
 const EVICTION_SECONDS: i64 = 300;
+/// The seconds after which Kubernetes marks an unreachable node as not ready: the default of
+/// kube-controller-manager's `--node-monitor-grace-period`.
+const NODE_MONITOR_SECONDS: i64 = 50;
 
 /// The predicted effect of a drain, a rollout, a crash or a lost node. The variants are ordered
 /// from best to worst. All outage durations are estimates.
@@ -43,6 +48,10 @@ pub enum PredictedOutcome {
     Paused,
     /// The old groups keep serving, but the drain or rollout cannot finish until capacity is added.
     WaitsForCapacity,
+    /// The ready groups keep serving, and the drain waits until the unready groups serve again.
+    WaitsForGroups,
+    /// The old groups keep serving, and no rollout can start until the manager runs again.
+    WaitsForManager,
     /// The old groups keep serving, but the rollout may stall: slices that update at once can split
     /// the free capacity so that none of them has enough.
     MayStall,
@@ -54,6 +63,14 @@ pub enum PredictedOutcome {
     /// The pods have no readiness probe, so an old group stops while its replacement is still
     /// loading the model.
     Unprobed,
+    /// The scheduler may put all groups on one node. Draining or losing it then stops the model.
+    MayShareNode,
+    /// The model can be down until a replacement has loaded it. That depends on the timing of a
+    /// rollout or another eviction, or on behavior of upstream that is not known.
+    MayBeDown,
+    /// The set competes with other sets for free capacity that is not enough for all of them. The
+    /// model is down if the others get the capacity.
+    MayLoseCapacity,
     /// The model loads too slowly: `waitForReplacementSeconds` expires and the old group is
     /// evicted. The model is then down until the replacement is ready.
     LoadsTooLong {
@@ -67,11 +84,18 @@ pub enum PredictedOutcome {
         /// The length of the outage in seconds, if the model's load time is known.
         seconds: Option<i64>,
     },
+    /// The model is down, possibly until the node returns. The new leader can be scheduled in its
+    /// old topology domain, which is then too small for the group.
+    MayStayDown,
     /// The model is down until the node returns or another node is added.
     DownUntilCapacity,
     /// The model is down until the node returns or its Node object is deleted. Free capacity does
     /// not help.
     DownUntilNodeReturns,
+    /// The model is down until the node returns, because a volume is tied to that node.
+    DownUntilVolumeReturns,
+    /// The model is down until the manager runs again.
+    DownUntilManagerRuns,
     /// The outcome depends on free capacity, which could not be estimated.
     DependsOnCapacity {
         /// The outcome if the cluster has free capacity.
@@ -84,7 +108,7 @@ pub enum PredictedOutcome {
 impl PredictedOutcome {
     /// Resolves `DependsOnCapacity` to one of its outcomes. `assumed` says whether to assume that
     /// the cluster has free capacity.
-    pub(super) fn given(&self, assumed: bool) -> &Self {
+    pub fn given(&self, assumed: bool) -> &Self {
         match self {
             Self::DependsOnCapacity { with_capacity, .. } if assumed => with_capacity,
             Self::DependsOnCapacity {
@@ -92,6 +116,18 @@ impl PredictedOutcome {
             } => without_capacity,
             certain => certain,
         }
+    }
+
+    /// Returns whether the model certainly stops serving, whatever the free capacity.
+    pub fn is_outage(&self) -> bool {
+        *self.given(true) > Self::MayLoseCapacity
+    }
+
+    /// Returns whether the model certainly keeps serving, whatever the free capacity.
+    pub fn keeps_serving(&self) -> bool {
+        [self.given(true), self.given(false)]
+            .into_iter()
+            .all(|it| *it <= Self::Unprotected && !matches!(it, Self::ServesIfLoadedInTime { .. }))
     }
 
     /// Calls `decide` twice: assuming that unknown capacity is free, and assuming that it is not.
@@ -133,21 +169,25 @@ pub struct PredictedOutcomes {
 }
 
 impl PredictedOutcomes {
-    pub(super) fn predict(set: &Set<'_>, capacities: &Capacities) -> Self {
-        let critical_nodes = set.critical_nodes();
-        let units = zip(&set.units, &capacities.without_node);
-        let affected =
-            units.map(|(unit, capacity)| AffectedUnit::new(set, unit, capacity, &critical_nodes));
-        let affected = Vec::from_iter(affected);
+    pub(super) fn predict(set: &Set<'_>, capacities: &Capacities<'_>) -> Self {
+        let critical = set.units_on_critical_nodes();
+        let mut affected = Vec::new();
+        let estimates = zip(&capacities.needs, &capacities.without_node);
+        for (index, (unit, (needs, capacity))) in zip(&set.units, estimates).enumerate() {
+            let exposure = if set.has_one_group_of(index) {
+                Exposure::OneGroup
+            } else if critical.contains(&index) {
+                Exposure::SharedNodes
+            } else if needs.may_share_node == Some(true) {
+                Exposure::Unscheduled
+            } else {
+                Exposure::Redundant
+            };
+            affected.push(AffectedUnit::new(set, unit, capacity, exposure));
+        }
         let has_probes = set.units.iter().all(Unit::has_probe);
         Self {
-            drain: PredictedOutcome::for_any_capacity(|assumed| {
-                worst(
-                    affected
-                        .iter()
-                        .map(|it| it.drain(assumed).unless_unprobed(it.unit.has_probe())),
-                )
-            }),
+            drain: drain(&affected),
             rollout: PredictedOutcome::for_any_capacity(|assumed| {
                 rollout(set, capacities, assumed).unless_unprobed(has_probes)
             }),
@@ -159,37 +199,138 @@ impl PredictedOutcomes {
     }
 }
 
+/// Predicts for each set the outcome of draining the `drained` nodes together.
+///
+/// The sets take the free capacity in turn. The real order is unknown, so if one set gets too
+/// little, each set that competes with it may be the one that stops.
+pub(super) fn drain_of_nodes(
+    sets: &[Set<'_>],
+    snapshot: &Snapshot<'_>,
+    drained: &BTreeSet<&str>,
+) -> Vec<PredictedOutcome> {
+    let estimates = Vec::from_iter(sets.iter().map(|set| Capacities::estimate(set, snapshot)));
+    let mut shared = Reserved::default();
+    let (mut outcomes, mut losers) = (Vec::new(), Vec::new());
+    for (set, estimate) in zip(sets, &estimates) {
+        let alone = estimate.drain(drained, &mut Reserved::default());
+        let outcome = drain_of_set(set, &estimate.drain(drained, &mut shared), drained);
+        if outcome.is_outage() && outcome != drain_of_set(set, &alone, drained) {
+            losers.push(estimate);
+        }
+        outcomes.push(outcome);
+    }
+    for (outcome, (set, estimate)) in zip(&mut outcomes, zip(sets, &estimates)) {
+        if matches!(
+            outcome,
+            PredictedOutcome::Serves | PredictedOutcome::ServesIfLoadedInTime { .. }
+        ) && !set.units_stopped_without(drained).is_empty()
+            && losers.iter().any(|loser| loser.competes_with(estimate))
+        {
+            *outcome = PredictedOutcome::MayLoseCapacity;
+        }
+    }
+    outcomes
+}
+
+fn drain_of_set(
+    set: &Set<'_>,
+    capacity: &CapacityWithoutNodes,
+    drained: &BTreeSet<&str>,
+) -> PredictedOutcome {
+    let stopped = set.units_stopped_without(drained);
+    let mut affected = Vec::new();
+    for (index, unit) in set.units.iter().enumerate() {
+        if stopped.contains(&index) {
+            affected.push(AffectedUnit::new(
+                set,
+                unit,
+                capacity,
+                Exposure::SharedNodes,
+            ));
+        } else if unit.groups.iter().any(|group| group.is_on(drained)) {
+            affected.push(AffectedUnit::new(set, unit, capacity, Exposure::Redundant));
+        }
+    }
+    drain(&affected)
+}
+
+fn drain(affected: &[AffectedUnit<'_>]) -> PredictedOutcome {
+    PredictedOutcome::for_any_capacity(|assumed| {
+        let units = affected.iter();
+        worst(units.map(|it| it.drain(assumed).unless_unprobed(it.unit.has_probe())))
+    })
+}
+
 fn worst(outcomes: impl Iterator<Item = PredictedOutcome>) -> PredictedOutcome {
     outcomes.max().unwrap_or(PredictedOutcome::Serves)
 }
 
-fn rollout(set: &Set<'_>, capacities: &Capacities, assumed: bool) -> PredictedOutcome {
+fn rollout(set: &Set<'_>, capacities: &Capacities<'_>, assumed: bool) -> PredictedOutcome {
+    if set.controller == Controller::StoppedLws {
+        return PredictedOutcome::WaitsForManager;
+    }
     if set.has_partition {
         return PredictedOutcome::Paused;
     }
     if set.stalls_under_kueue() {
         return PredictedOutcome::Blocked;
     }
+    let needs_group = Vec::from_iter(set.units.iter().map(Unit::needs_added_group));
+    let fits_in = |slices| capacities.in_slices(slices, &needs_group).fits(assumed);
+    let has_capacity = fits_in(set.updating_slices);
     let previous = set.previous();
     let old = previous.as_ref().unwrap_or(set);
     let stopped = if set.updating_slices < set.slices.min(old.slices) {
         PredictedOutcome::Degraded
     } else {
         PredictedOutcome::Down {
-            seconds: set.load_seconds(),
+            seconds: rollout_outage_seconds(set, has_capacity),
         }
     };
+    // Upstream can stop a role whose `maxUnavailable` covers all its groups, where lws first adds a
+    // group above `maxSurge`.
+    let upstream_may_stop = set.controller == Controller::Upstream
+        && set.subject.kind == Kind::DisaggregatedSet
+        && set
+            .units
+            .iter()
+            .any(|it| it.replicas <= it.limits.max_unavailable);
     let keeps_its_groups = |unit: &Unit<'_>| unit.limits.max_unavailable == 0 || unit.replicas == 1;
-    let has_capacity = capacities.rollout_at_once.fits(assumed);
     match outage(old, set) {
         Outage::AtOnce => stopped,
         Outage::WithoutCapacity if !has_capacity => stopped,
-        _ if !set.units.iter().any(Unit::needs_added_group) => PredictedOutcome::Degraded,
+        _ if upstream_may_stop => PredictedOutcome::MayBeDown,
+        _ if !needs_group.contains(&true) => PredictedOutcome::Degraded,
         _ if has_capacity && set.units.iter().all(keeps_its_groups) => PredictedOutcome::Serves,
         _ if has_capacity => PredictedOutcome::Degraded,
-        _ if capacities.rollout.fits(assumed) => PredictedOutcome::MayStall,
+        _ if fits_in(1) => PredictedOutcome::MayStall,
         _ => PredictedOutcome::WaitsForCapacity,
     }
+}
+
+/// Returns the seconds for which the model is down if a rollout stops all old groups of a role.
+fn rollout_outage_seconds(set: &Set<'_>, has_capacity: bool) -> Option<i64> {
+    let mut longest = 0;
+    for unit in &set.units {
+        // The new groups of a DisaggregatedSet have their own LeaderWorkerSet, so they wait for the
+        // old pods only to get their nodes.
+        let is_in_place = set.subject.kind == Kind::LeaderWorkerSet
+            && unit.limits.max_surge == 0
+            && waits_for_old_pods(unit);
+        let delay = if is_in_place || !has_capacity {
+            planned_stop_seconds(unit)
+        } else {
+            0
+        };
+        longest = longest.max(unit.load_seconds()?.saturating_add(delay));
+    }
+    Some(longest)
+}
+
+/// Returns whether a recreated group starts only after the pods of the old group are gone.
+fn waits_for_old_pods(unit: &Unit<'_>) -> bool {
+    unit.spec.group_identity() == GroupIdentity::Ordinal
+        || unit.spec.group_replacement_policy() == GroupReplacementPolicy::PostTermination
 }
 
 /// Returns whether the limits let a rollout from `old` to `new` take a whole slice out of service:
@@ -225,69 +366,95 @@ fn outage(old: &Set<'_>, new: &Set<'_>) -> Outage {
     })
 }
 
+/// How a role's groups are exposed to the loss of a node.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Exposure {
+    /// The model keeps serving without the node.
+    Redundant,
+    /// The groups do not run yet, and may be scheduled on one node.
+    Unscheduled,
+    /// The role has several groups, but the model stops without the node.
+    SharedNodes,
+    /// The model depends on a single group of the role.
+    OneGroup,
+}
+
 /// A role or sub-role that is affected by a drain, a crash or a lost node.
 struct AffectedUnit<'a> {
     set: &'a Set<'a>,
     unit: &'a Unit<'a>,
-    capacity: &'a CapacityWithoutNode,
-    /// Whether losing a single node of this role would stop the model.
-    depends_on_one_node: bool,
+    capacity: &'a CapacityWithoutNodes,
+    exposure: Exposure,
     load_seconds: Option<i64>,
+    /// `waitForReplacementSeconds`, if that field takes effect.
+    wait_seconds: Option<i64>,
 }
 
 impl<'a> AffectedUnit<'a> {
     fn new(
         set: &'a Set<'a>,
         unit: &'a Unit<'a>,
-        capacity: &'a CapacityWithoutNode,
-        critical_nodes: &BTreeSet<&'a str>,
+        capacity: &'a CapacityWithoutNodes,
+        exposure: Exposure,
     ) -> Self {
-        let is_critical = |slice: u64| !unit.shared_nodes(slice).is_disjoint(critical_nodes);
         Self {
             set,
             unit,
             capacity,
-            depends_on_one_node: set.has_one_group_of(unit) || (0..set.slices).any(is_critical),
+            exposure,
             load_seconds: unit.load_seconds(),
+            wait_seconds: unit
+                .wait_seconds()
+                .filter(|_| set.controller == Controller::Lws),
         }
+    }
+
+    fn depends_on_node(&self) -> bool {
+        matches!(self.exposure, Exposure::SharedNodes | Exposure::OneGroup)
     }
 
     fn drain(&self, assumed: bool) -> PredictedOutcome {
         let role_groups = self.unit.role_replicas.saturating_mul(self.set.slices);
-        let kept = self
-            .unit
-            .spec
-            .disruption_policy
-            .as_ref()
-            .and_then(|policy| min_available(policy, u32::try_from(role_groups).ok()?));
-        let Some(evictable) = role_groups.checked_sub(kept.unwrap_or(0).into()) else {
+        let policy = self.unit.spec.disruption_policy.as_ref();
+        let kept = policy.and_then(|it| min_available(it, u32::try_from(role_groups).ok()?));
+        let kept = u64::from(kept.unwrap_or(0));
+        let Some(evictable) = role_groups.checked_sub(kept) else {
             return PredictedOutcome::Blocked;
         };
+        if kept > 0 && self.set.unready_groups(self.unit) >= evictable.max(1) {
+            return PredictedOutcome::WaitsForGroups;
+        }
         let may_evict_all = evictable >= self.unit.replicas * self.set.slices;
-        let stops_model = may_evict_all && self.depends_on_one_node;
-        let wait = self.unit.wait_seconds();
-        if let Some(wait_seconds) = wait
+        let stops_model = may_evict_all && self.depends_on_node();
+        if let Some(wait_seconds) = self.wait_seconds
             && self.capacity.surge_group.fits(assumed)
         {
+            // During a rollout, lws normally starts no surge group. During a surge eviction, it
+            // starts none for the surge group itself.
+            let is_busy = self.set.is_rolling_out() || self.set.has_surge_eviction();
             return match self.load_seconds {
+                _ if is_busy && stops_model => PredictedOutcome::MayBeDown,
+                _ if is_busy => PredictedOutcome::Degraded,
                 _ if evictable == 0 => PredictedOutcome::Serves,
-                None => PredictedOutcome::ServesIfLoadedInTime { wait_seconds },
+                None if stops_model => PredictedOutcome::ServesIfLoadedInTime { wait_seconds },
                 Some(load) if load <= wait_seconds => PredictedOutcome::Serves,
                 Some(load) if stops_model => PredictedOutcome::LoadsTooLong {
                     seconds: load - wait_seconds,
                     wait_seconds,
                 },
-                Some(_) => PredictedOutcome::Degraded,
+                None | Some(_) => PredictedOutcome::Degraded,
             };
         }
-        if evictable == 0 && wait.is_none() {
+        if evictable == 0 && self.wait_seconds.is_none() {
             PredictedOutcome::Blocked
         } else if stops_model {
-            self.replaced_after(0, assumed)
+            self.replaced_after(self.delay(planned_stop_seconds(self.unit)), assumed)
+        } else if may_evict_all && self.exposure == Exposure::Unscheduled {
+            PredictedOutcome::MayShareNode
         } else if may_evict_all {
             PredictedOutcome::Unprotected
         } else if evictable == 0
-            || (self.depends_on_one_node && !self.capacity.replacement.fits(assumed))
+            || (self.depends_on_node() && !self.capacity.replacement.fits(assumed))
         {
             PredictedOutcome::WaitsForCapacity
         } else {
@@ -296,25 +463,34 @@ impl<'a> AffectedUnit<'a> {
     }
 
     fn crash(&self) -> PredictedOutcome {
-        if self.set.has_one_group_of(self.unit) {
-            self.down_after(0)
-        } else {
+        if self.exposure != Exposure::OneGroup {
             PredictedOutcome::Degraded
+        } else if self.unit.spec.leader_worker_template.recreates_groups() {
+            self.down_after(self.delay(failed_stop_seconds(self.unit)))
+        } else {
+            // The kubelet restarts the container in place, without any controller.
+            PredictedOutcome::Down {
+                seconds: self.load_seconds,
+            }
         }
     }
 
     fn lost_node(&self, assumed: bool) -> PredictedOutcome {
-        if !self.depends_on_one_node {
-            return PredictedOutcome::Degraded;
+        match self.exposure {
+            Exposure::Redundant => return PredictedOutcome::Degraded,
+            Exposure::Unscheduled => return PredictedOutcome::MayShareNode,
+            Exposure::SharedNodes | Exposure::OneGroup => {}
         }
         let spec = &self.unit.spec;
         let (policy, template) = (spec.failure_policy.as_ref(), &spec.leader_worker_template);
         let delay = policy.and_then(|it| it.node_lost_after_seconds(template));
-        let delay = delay.map_or(EVICTION_SECONDS, i64::from);
+        let delay = NODE_MONITOR_SECONDS + delay.map_or(EVICTION_SECONDS, i64::from);
         // A replacement that reuses the old pod names can start only after the old pods are gone.
-        let gets_new_names = spec.group_identity() == GroupIdentity::Hash
-            && (template.recreates_groups() || self.unit.workers() == 0);
-        if gets_new_names {
+        // Upstream also lets a group with new names wait for the pods on the lost node.
+        let ignores_old_pods = spec.group_identity() == GroupIdentity::Hash
+            && (template.recreates_groups() || self.unit.workers() == 0)
+            && !(self.set.controller == Controller::Upstream && waits_for_old_pods(self.unit));
+        if ignores_old_pods {
             self.replaced_after(delay, assumed)
         } else if let Some(seconds) = policy.and_then(|it| it.force_delete_after_seconds()) {
             let until_deleted = grace_seconds(&self.unit.leader).saturating_add(seconds.into());
@@ -331,26 +507,51 @@ impl<'a> AffectedUnit<'a> {
         let spec = &self.unit.spec;
         let policy = spec.failure_policy.clone().unwrap_or_default();
         let delay = policy.node_lost_after_seconds(&spec.leader_worker_template);
-        match (self.unit.wait_seconds(), delay) {
+        match (self.wait_seconds, delay) {
             (Some(_), Some(delay)) if self.capacity.surge_group.fits(assumed) => {
-                self.down_after(delay.into())
+                self.down_after(NODE_MONITOR_SECONDS + i64::from(delay))
             }
+            _ if self.needs_local_volume() => PredictedOutcome::DownUntilVolumeReturns,
             (Some(_), Some(_)) => PredictedOutcome::DownUntilCapacity,
             _ => PredictedOutcome::DownUntilNodeReturns,
         }
     }
 
+    fn needs_local_volume(&self) -> bool {
+        let lack = MissingCapacity::LocalVolume;
+        self.capacity.replacement == Capacity::No { lack }
+    }
+
+    /// Returns the seconds for which a recreated group waits if the old pods stop in `stop_seconds`.
+    fn delay(&self, stop_seconds: i64) -> i64 {
+        if waits_for_old_pods(self.unit) || !self.capacity.surge_group.fits(false) {
+            stop_seconds
+        } else {
+            0
+        }
+    }
+
     /// Returns the outage if the pods of a removed node are recreated after `delay` seconds.
     fn replaced_after(&self, delay: i64, assumed: bool) -> PredictedOutcome {
-        if self.capacity.replacement.fits(assumed) {
-            self.down_after(delay)
-        } else {
+        if self.needs_local_volume() {
+            PredictedOutcome::DownUntilVolumeReturns
+        } else if !self.capacity.replacement.fits(assumed) {
             PredictedOutcome::DownUntilCapacity
+        } else if !self.capacity.may_stay_in_domain {
+            self.down_after(delay)
+        } else if let Some(deadline) = self.unit.spec.scheduling_deadline() {
+            // If the group lands in its old domain, lws moves it after `schedulingDeadlineSeconds`.
+            self.down_after(delay.saturating_add_unsigned(deadline.as_secs()))
+        } else {
+            PredictedOutcome::MayStayDown
         }
     }
 
     /// Returns the outage if a replacement begins to load after `delay` seconds.
     fn down_after(&self, delay: i64) -> PredictedOutcome {
+        if self.set.controller == Controller::StoppedLws {
+            return PredictedOutcome::DownUntilManagerRuns;
+        }
         PredictedOutcome::Down {
             seconds: self.load_seconds.map(|load| load.saturating_add(delay)),
         }

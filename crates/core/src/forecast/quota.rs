@@ -2,11 +2,11 @@
 
 use serde_json::Value;
 
-use super::needs::{GroupNeeds, amounts};
-use super::set::name_of;
+use super::cluster::Cluster;
+use super::needs::{GroupNeeds, ONE, ResourceAmounts, amounts};
+use super::set::{name_of, namespace_of};
 use super::verdict::{Capacity, MissingCapacity, UnknownReason};
 use crate::model::json::raw;
-use crate::model::numbers::count;
 
 /// The ResourceQuota entries that count objects which a new group needs only in some
 /// configurations. If one of them is nearly used up, the capacity estimate is `Unknown`.
@@ -18,53 +18,67 @@ const OBJECT_COUNTS: [&str; 5] = [
     "count/leaderworkersets.leaderworkerset.x-k8s.io",
 ];
 
-/// An upper bound on the objects of one kind in [`OBJECT_COUNTS`] that a new group needs. The value
-/// is 2, in units of 10^-9.
-const OBJECTS_PER_GROUP: i128 = 2_000_000_000;
+/// An upper bound on the objects of one kind in [`OBJECT_COUNTS`] that a new group needs.
+const OBJECTS_PER_GROUP: i128 = 2 * ONE;
 
-/// Returns whether the `quotas` allow all these `groups`.
-pub(super) fn check(quotas: Option<&[Value]>, groups: &[&GroupNeeds<'_>]) -> Capacity {
+/// Returns whether the namespace is known to have a ResourceQuota.
+pub(super) fn exists(cluster: &Cluster, namespace: &str) -> bool {
+    of_namespace(cluster, namespace).next().is_some()
+}
+
+/// Adds what one `group` needs to `demand`, under every name that a quota's entry can have.
+pub(super) fn add_demand(demand: &mut ResourceAmounts, group: &GroupNeeds<'_>) {
+    let mut add = |entry: String, amount: i128| {
+        let sum = demand.entry(entry).or_default();
+        *sum = sum.saturating_add(amount);
+    };
+    for pods in &group.pods {
+        let total = |amount: &i128| amount.saturating_mul(pods.count.into());
+        for (resource, amount) in &pods.requests {
+            for prefix in ["", "count/", "requests."] {
+                add(format!("{prefix}{resource}"), total(amount));
+            }
+        }
+        for (resource, amount) in &pods.limits {
+            add(format!("limits.{resource}"), total(amount));
+        }
+    }
+    for entry in OBJECT_COUNTS {
+        add(entry.to_owned(), OBJECTS_PER_GROUP);
+    }
+}
+
+/// Returns whether the quotas of a namespace allow the additional `demand`.
+pub(super) fn check(cluster: &Cluster, namespace: &str, demand: &ResourceAmounts) -> Capacity {
     let unknown = Capacity::Unknown {
         reason: UnknownReason::Quota,
     };
-    let Some(quotas) = quotas else {
+    if cluster.quotas.is_none() {
         return unknown;
-    };
-    let objects = OBJECTS_PER_GROUP * i128::from(count(groups.iter()));
+    }
     let mut capacity = Capacity::Yes;
-    for quota in quotas {
+    for quota in of_namespace(cluster, namespace) {
         let spec = &quota["spec"];
         let is_scoped = spec["scopes"].is_array() || spec["scopeSelector"].is_object();
         let used = amounts(raw(quota, "/status/used"));
         for (resource, hard) in amounts(&spec["hard"]) {
-            let left = hard
-                .saturating_sub(*used.get(&resource).unwrap_or(&0))
-                .max(0);
-            let is_exceeded = demand(&resource, groups) > left;
-            if is_exceeded && !is_scoped {
+            let left = hard.saturating_sub(*used.get(&resource).unwrap_or(&0));
+            if *demand.get(&resource).unwrap_or(&0) <= left.max(0) {
+                continue;
+            }
+            if !is_scoped && !OBJECT_COUNTS.contains(&resource.as_str()) {
                 let name = name_of(quota).to_owned();
                 return Capacity::No {
                     lack: MissingCapacity::Quota { name, resource },
                 };
             }
-            if is_exceeded || (left < objects && OBJECT_COUNTS.contains(&resource.as_str())) {
-                capacity = unknown.clone();
-            }
+            capacity = unknown.clone();
         }
     }
     capacity
 }
 
-/// Returns what the pods of the `groups` add to one entry of a quota, in units of 10^-9.
-fn demand(entry: &str, groups: &[&GroupNeeds<'_>]) -> i128 {
-    let mut total: i128 = 0;
-    for pods in groups.iter().flat_map(|group| &group.pods) {
-        let amount = match entry.split_once('.') {
-            Some(("limits", resource)) => pods.limits.get(resource),
-            Some(("requests", resource)) => pods.requests.get(resource),
-            _ => pods.requests.get(entry.trim_start_matches("count/")),
-        };
-        total = total.saturating_add(amount.unwrap_or(&0).saturating_mul(pods.count.into()));
-    }
-    total
+fn of_namespace<'a>(cluster: &'a Cluster, namespace: &str) -> impl Iterator<Item = &'a Value> {
+    let quotas = cluster.quotas.iter().flatten();
+    quotas.filter(move |quota| namespace_of(quota) == namespace)
 }

@@ -6,7 +6,7 @@
 use serde::Serialize;
 use serde_json::Value;
 
-use super::annotation::{PolicyChange, with_changes};
+use super::annotation::{PolicyChange, changed_fields, with_changes};
 use super::capacity::Capacities;
 use super::outcome::{PredictedOutcome, PredictedOutcomes};
 use super::requests;
@@ -25,6 +25,8 @@ pub enum Remedy {
         when: CapacityCondition,
         /// The changes that the new annotation makes, apart from adjusted deadlines.
         changes: Vec<PolicyChange>,
+        /// The fields that the changes set, including adjusted deadlines, as a partial spec.
+        fields: Value,
         /// The new value of the annotation, as YAML with one key per line. It includes the keys of
         /// the current annotation.
         overrides: String,
@@ -55,6 +57,16 @@ pub enum Remedy {
     },
 }
 
+impl Remedy {
+    /// Returns the new value of the `overrides` annotation if this remedy is [`Remedy::Annotate`].
+    pub fn overrides(&self) -> Option<&str> {
+        match self {
+            Self::Annotate { overrides, .. } => Some(overrides),
+            _ => None,
+        }
+    }
+}
+
 /// The assumption about free capacity under which an advised annotation applies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -69,11 +81,9 @@ pub enum CapacityCondition {
     WithoutCapacity,
 }
 
-pub(super) fn choose(
-    set: &Set<'_>,
-    capacities: &Capacities,
-    outcomes: &PredictedOutcomes,
-) -> Vec<Remedy> {
+/// Lists the advice on the readiness probe and the policies.
+pub(super) fn policies(set: &Set<'_>, capacities: &Capacities<'_>) -> Vec<Remedy> {
+    let outcomes = &PredictedOutcomes::predict(set, capacities);
     let mut all = Vec::new();
     if !set.units.iter().all(Unit::has_probe) {
         all.push(Remedy::AddReadinessProbe);
@@ -98,17 +108,10 @@ pub(super) fn choose(
         ));
     }
     all.extend(edits.into_iter().chain(other_edits).map(Remedy::Edit));
-    all.extend(beyond_policies(
-        set,
-        capacities,
-        outcomes,
-        &without_capacity,
-    ));
-    let patch = requests::patch(set);
-    if !patch.is_empty() {
-        all.push(Remedy::AddPreStopHook { patch });
-    }
+    without_duplicates(all)
+}
 
+fn without_duplicates(all: Vec<Remedy>) -> Vec<Remedy> {
     let mut distinct = Vec::new();
     for remedy in all {
         if !distinct.contains(&remedy) {
@@ -122,6 +125,7 @@ fn annotate(set: &Set<'_>, when: CapacityCondition, changes: &[PolicyChange]) ->
     (!changes.is_empty()).then(|| Remedy::Annotate {
         when,
         changes: changes.to_vec(),
+        fields: changed_fields(set, changes),
         overrides: with_changes(set, changes),
     })
 }
@@ -133,7 +137,7 @@ fn annotate(set: &Set<'_>, when: CapacityCondition, changes: &[PolicyChange]) ->
 /// free capacity allows. Any other set gets only the changes that prevent its bad outcomes.
 fn needed_changes(
     set: &Set<'_>,
-    capacities: &Capacities,
+    capacities: &Capacities<'_>,
     outcomes: &PredictedOutcomes,
     assumed: bool,
 ) -> Vec<PolicyChange> {
@@ -142,8 +146,11 @@ fn needed_changes(
         outcomes.rollout.given(assumed),
     );
     let lacks_policies = !set.all_units().any(has_policy);
-    let has_capacity =
-        capacities.each_unit.fits(assumed) && !set.units.iter().any(|it| it.is_queued);
+    let mut templates = capacities.needs.iter().flat_map(|group| &group.pods);
+    let shares_local_volume = templates.any(|it| it.shares_local_volume);
+    let has_capacity = capacities.each_unit_in(1).fits(assumed)
+        && !set.units.iter().any(|it| it.is_queued)
+        && !shares_local_volume;
     let mut changes = Vec::new();
     if lacks_policies {
         changes.push(PolicyChange::AddPolicies);
@@ -158,7 +165,9 @@ fn needed_changes(
     } else {
         let can_stop = matches!(
             drain,
-            PredictedOutcome::Down { .. } | PredictedOutcome::Blocked
+            PredictedOutcome::Down { .. }
+                | PredictedOutcome::MayStayDown
+                | PredictedOutcome::Blocked
         ) || *outcomes.lost_node.given(assumed)
             == PredictedOutcome::DownUntilNodeReturns;
         can_stop
@@ -181,7 +190,8 @@ fn needed_changes(
     } else if needs_limits && has_capacity {
         changes.push(PolicyChange::Surge);
     }
-    let has_capacity_for_all = has_capacity && capacities.each_unit_at_once == Capacity::Yes;
+    let has_capacity_for_all =
+        has_capacity && capacities.each_unit_in(set.updating_slices) == Capacity::Yes;
     if (needs_limits || *rollout == PredictedOutcome::MayStall)
         && set.updating_slices > 1
         && !has_capacity_for_all
@@ -198,14 +208,15 @@ fn has_policy(unit: &Unit<'_>) -> bool {
         || spec.capacity_policy.is_some()
 }
 
-/// Lists the remedies other than policy changes, possibly with duplicates. `annotated` has the
-/// changes of the advised `overrides` annotation, assuming a full cluster if its capacity is
-/// unknown.
-fn beyond_policies(
+/// Lists the remedies for the bad outcomes that remain once `set` has the advised policies.
+///
+/// Only a shortage that is certain gets a remedy. Advice for an assumed shortage would undo the
+/// annotation that was advised for free capacity.
+// Test: `advice_ends_if_the_capacity_is_unknown`.
+pub(super) fn others(
     set: &Set<'_>,
-    capacities: &Capacities,
+    capacities: &Capacities<'_>,
     outcomes: &PredictedOutcomes,
-    annotated: &[PolicyChange],
 ) -> Vec<Remedy> {
     let lacks_surge_capacity = capacities
         .without_node
@@ -213,50 +224,44 @@ fn beyond_policies(
         .any(|it| !it.surge_group.fits(true));
     let is_queued = set.units.iter().any(|unit| unit.is_queued);
     let mut remedies = Vec::new();
-    for assumed in [true, false] {
-        match outcomes.drain.given(assumed) {
-            PredictedOutcome::WaitsForCapacity | PredictedOutcome::DownUntilCapacity => {
-                remedies.push(Remedy::AddCapacity)
-            }
-            PredictedOutcome::Down { .. } if lacks_surge_capacity => {
-                remedies.push(Remedy::AddCapacity)
-            }
-            _ => {}
+    match outcomes.drain.given(true) {
+        PredictedOutcome::WaitsForCapacity | PredictedOutcome::DownUntilCapacity => {
+            remedies.push(Remedy::AddCapacity);
         }
+        PredictedOutcome::Down { .. } if lacks_surge_capacity => remedies.push(Remedy::AddCapacity),
+        _ => {}
     }
-    for assumed in [true, false] {
-        match outcomes.rollout.given(assumed) {
-            PredictedOutcome::WaitsForCapacity => {
-                let changes = [annotated, &[PolicyChange::RollInPlace]].concat();
-                let overrides = (set.overrides.is_some()
-                    && PolicyChange::RollInPlace.suits_all_roles(set))
-                .then(|| with_changes(set, &changes));
-                remedies.extend([Remedy::AddCapacity, Remedy::RollInPlace { overrides }]);
-            }
-            PredictedOutcome::Down { .. } if set.slices > 1 => {}
-            PredictedOutcome::Down { .. } if is_queued => remedies.push(Remedy::AddGroup),
-            PredictedOutcome::Down { .. } if !capacities.each_unit.fits(true) => {
-                remedies.push(Remedy::AddCapacity)
-            }
-            _ => {}
+    match outcomes.rollout.given(true) {
+        PredictedOutcome::WaitsForCapacity => {
+            let change = PolicyChange::RollInPlace;
+            let can_annotate = set.overrides.is_some() && change.suits_all_roles(set);
+            let overrides = can_annotate.then(|| with_changes(set, &[change]));
+            remedies.extend([Remedy::AddCapacity, Remedy::RollInPlace { overrides }]);
         }
-    }
-    // With `waitForReplacementSeconds`, lws also starts an extra group to replace a group on a lost
-    // node. If that setting is already advised, lost nodes need no further remedy.
-    let gets_surge_groups = annotated.contains(&PolicyChange::wait(set));
-    for assumed in [true, false] {
-        match outcomes.lost_node.given(assumed) {
-            PredictedOutcome::DownUntilNodeReturns if !gets_surge_groups => {
-                remedies.push(Remedy::LeaveLostNodes)
-            }
-            PredictedOutcome::DownUntilCapacity => remedies.push(Remedy::AddCapacity),
-            _ => {}
+        PredictedOutcome::Down { .. } if set.slices > 1 => {}
+        PredictedOutcome::Down { .. } if is_queued => remedies.push(Remedy::AddGroup),
+        PredictedOutcome::Down { .. } if !capacities.each_unit_in(1).fits(true) => {
+            remedies.push(Remedy::AddCapacity);
         }
+        _ => {}
     }
-    if outcomes.crash != PredictedOutcome::Degraded {
+    match outcomes.lost_node.given(true) {
+        PredictedOutcome::DownUntilNodeReturns => remedies.push(Remedy::LeaveLostNodes),
+        PredictedOutcome::DownUntilCapacity => remedies.push(Remedy::AddCapacity),
+        _ => {}
+    }
+    if set.slices == 1 && set.units.iter().any(|unit| unit.replicas == 1) {
         remedies.push(Remedy::AddGroup);
-    } else if outcomes.lost_node != PredictedOutcome::Degraded {
+    } else if outcomes.crash == PredictedOutcome::Degraded
+        && outcomes.lost_node != PredictedOutcome::Degraded
+    {
         remedies.push(Remedy::SpreadGroups);
     }
-    remedies
+    // Without a probe, the rollout that adds the hook would stop the model.
+    // Test: `hook_is_advised_only_after_the_probe`.
+    let patch = requests::patch(set);
+    if !patch.is_empty() && set.units.iter().all(Unit::has_probe) {
+        remedies.push(Remedy::AddPreStopHook { patch });
+    }
+    without_duplicates(remedies)
 }

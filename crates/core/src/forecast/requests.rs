@@ -9,6 +9,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::needs::devices_of;
+use super::patch::add;
 use super::set::{Set, Unit};
 use crate::model::json::{list_at, raw};
 
@@ -51,7 +52,6 @@ pub(super) fn patch(set: &Set<'_>) -> Vec<Value> {
     // template.
     lacking.sort_by(|a, b| a.path.cmp(&b.path));
     lacking.dedup_by(|a, b| a.path == b.path);
-    let add = |path: String, value: Value| json!({"op": "add", "path": path, "value": value});
     let hook = json!({"sleep": {"seconds": SLEEP_SECONDS}});
     let mut operations = Vec::new();
     for StoppingPod { pod, path } in lacking {
@@ -63,15 +63,15 @@ pub(super) fn patch(set: &Set<'_>) -> Vec<Value> {
             }
             let lifecycle = format!("{path}/containers/{index}/lifecycle");
             operations.push(if container["lifecycle"].is_object() {
-                add(format!("{lifecycle}/preStop"), hook.clone())
+                add(&format!("{lifecycle}/preStop"), &hook)
             } else {
-                add(lifecycle, json!({"preStop": hook}))
+                add(&lifecycle, &json!({"preStop": hook}))
             });
         }
         if grace_seconds(pod) < GRACE_SECONDS {
             operations.push(add(
-                format!("{path}/terminationGracePeriodSeconds"),
-                json!(GRACE_SECONDS),
+                &format!("{path}/terminationGracePeriodSeconds"),
+                &json!(GRACE_SECONDS),
             ));
         }
     }
@@ -81,6 +81,61 @@ pub(super) fn patch(set: &Set<'_>) -> Vec<Value> {
 pub(super) fn grace_seconds(pod: &Value) -> i64 {
     let seconds = raw(pod, "/spec/terminationGracePeriodSeconds").as_i64();
     seconds.unwrap_or(DEFAULT_GRACE_SECONDS)
+}
+
+/// Returns the seconds for which `preStop` sleeps keep a group's pods on their nodes after a drain
+/// or a rollout has deleted the leader.
+pub(super) fn planned_stop_seconds(unit: &Unit<'_>) -> i64 {
+    let sleeps = unit.pods().map(sleep_seconds);
+    match unit.spec.pod_termination_policy() {
+        PodTerminationPolicy::Parallel => sleeps.max().unwrap_or(0),
+        PodTerminationPolicy::Sequential => sleeps.sum(),
+    }
+}
+
+/// Returns the seconds for which `preStop` sleeps keep a failed group's pods on their nodes. The
+/// leader and the workers stop together.
+pub(super) fn failed_stop_seconds(unit: &Unit<'_>) -> i64 {
+    let sleep = unit.pods().map(sleep_seconds).max().unwrap_or(0);
+    let policy = unit.spec.failure_policy.as_ref();
+    let limit = policy.and_then(|it| it.crash_grace_period_seconds());
+    limit.map_or(sleep, |limit| sleep.min(limit.into()))
+}
+
+/// Returns the longest grace period among the pods that have a `preStop` hook other than a sleep.
+pub(super) fn unknown_hook_seconds(set: &Set<'_>) -> Option<i64> {
+    let is_unknown = |container: &Value| has_pre_stop(container) && sleep_of(container).is_none();
+    let pods = set.units.iter().flat_map(Unit::pods);
+    pods.filter(|pod| list_at(pod, "/spec/containers").iter().any(is_unknown))
+        .map(grace_seconds)
+        .max()
+}
+
+/// Returns the seconds of the longest `preStop` sleep of a pod, at most its grace period.
+fn sleep_seconds(pod: &Value) -> i64 {
+    let sleeps = list_at(pod, "/spec/containers").iter().filter_map(sleep_of);
+    sleeps
+        .max()
+        .unwrap_or(0)
+        .min(grace_seconds(pod))
+        .clamp(0, i32::MAX.into())
+}
+
+/// Returns the seconds of a `preStop` hook that only sleeps, with the `sleep` action or command.
+fn sleep_of(container: &Value) -> Option<i64> {
+    let hook = raw(container, "/lifecycle/preStop");
+    if let Some(seconds) = raw(hook, "/sleep/seconds").as_i64() {
+        return Some(seconds);
+    }
+    let arguments = list_at(hook, "/exec/command")
+        .iter()
+        .filter_map(Value::as_str);
+    match Vec::from_iter(arguments.flat_map(str::split_whitespace))[..] {
+        [program, seconds] | [_, "-c", program, seconds] if program.ends_with("sleep") => {
+            seconds.parse().ok()
+        }
+        _ => None,
+    }
 }
 
 struct StoppingPod<'a> {

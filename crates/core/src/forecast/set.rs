@@ -8,16 +8,21 @@ use jiff::Timestamp;
 use lws_api::disaggregatedset::{DisaggregatedSet, PlacementType};
 use lws_api::leaderworkerset::{LeaderWorkerSet, LeaderWorkerSetSpec, StartupPolicy};
 use lws_api::names::{GROUP_READY, annotation, ds_label, label};
+use serde::Serialize;
 use serde_json::Value;
 
-use crate::admission::set::lws::{KUEUE_PARENT, KUEUE_QUEUE};
+use super::annotation::STARTUP_SECONDS;
+use super::cluster::Controller;
+use crate::admission::set::lws::{KUEUE_PARENT, KUEUE_QUEUE, startup_probe_seconds};
 use crate::admission::set::overrides;
 use crate::controllers::disaggregatedset::slice::SlicePacing;
 use crate::controllers::disaggregatedset::targets::{self, RoleLimits, ScalingUnit};
+use crate::model::SURGE_EVICTION;
 use crate::model::json::{list_at, raw, str_at};
 use crate::model::numbers::{count, unsigned};
 use crate::model::{Ds, Kind, Lws};
 use crate::resources::group_size;
+use crate::status::conditions::UPDATE_IN_PROGRESS;
 
 /// A set with more groups than this gets no forecast, because the estimate would take too long.
 const MAX_GROUPS: u64 = 10_000;
@@ -29,19 +34,50 @@ pub struct Subject<'a> {
     pub kind: Kind,
     /// The object after admission.
     pub object: &'a Value,
-    /// The pods that have the set's name as a label.
-    pub pods: &'a [Value],
-    /// Whether the `pods` were created from the templates of `object`, and so show what admission
-    /// adds to those templates. False for a manifest that is not yet applied.
+    /// Whether the set's pods were created from the templates of `object`, and so show what
+    /// admission adds to those templates. False for a manifest that is not yet applied.
     pub is_applied: bool,
     /// The stored set that `object` would replace, if that update starts a rollout. The forecast
     /// then describes that rollout, which can also add, remove and scale roles.
     pub rolls_from: Option<&'a Value>,
 }
 
+impl<'a> Subject<'a> {
+    /// Returns the key and value of the pod label that holds the set's name.
+    pub(super) fn name_label(self) -> (&'static str, &'a str) {
+        if self.kind == Kind::DisaggregatedSet {
+            (ds_label::NAME, name_of(self.object))
+        } else {
+            (label::NAME, name_of(self.object))
+        }
+    }
+}
+
+/// Why a set has no forecast.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum NoForecast {
+    /// The spec cannot be decoded.
+    Malformed,
+    /// The set is a child of a DisaggregatedSet, whose forecast covers it.
+    Child,
+    /// The set is scaled to 0.
+    NoGroups,
+    /// The set has more than 10,000 groups.
+    TooManyGroups,
+    /// The model is already down: no slice has a ready group of every role in one revision.
+    NotServing,
+    /// The set has no pod on the drained nodes.
+    NotOnDrainedNodes,
+}
+
 /// A LeaderWorkerSet or a DisaggregatedSet. A LeaderWorkerSet has one slice and one [`Unit`].
+#[derive(Clone)]
 pub(super) struct Set<'a> {
     pub subject: Subject<'a>,
+    /// The pods that have the set's name as a label.
+    pods: &'a [&'a Value],
+    pub controller: Controller,
     /// The roles and sub-roles that are not scaled to 0. There is at least one.
     pub units: Vec<Unit<'a>>,
     /// The roles and sub-roles that are scaled to 0. Advice must be valid for them too, because
@@ -56,9 +92,13 @@ pub(super) struct Set<'a> {
     pub has_partition: bool,
     /// The parsed `overrides` annotation, if the set has one.
     pub overrides: Option<Value>,
+    /// The copies of the model that serve now. Each is one revision of one slice, and lists the
+    /// ready groups of each entry of `units`. Empty if the groups of a manifest do not all run yet.
+    copies: Vec<Vec<Vec<Group<'a>>>>,
 }
 
 /// A role, a sub-role or a whole LeaderWorkerSet, with its groups. See [`ScalingUnit`].
+#[derive(Clone)]
 pub(super) struct Unit<'a> {
     /// `ROLE[/SUB-ROLE]`, or empty for a LeaderWorkerSet.
     pub name: String,
@@ -93,30 +133,69 @@ pub(super) struct Group<'a> {
 }
 
 impl<'a> Set<'a> {
-    pub fn read(subject: Subject<'a>) -> Option<Self> {
+    pub fn read(
+        subject: Subject<'a>,
+        pods: &'a [&'a Value],
+        controller: Controller,
+    ) -> Result<Self, NoForecast> {
         let mut set = if subject.kind == Kind::DisaggregatedSet {
-            Self::read_ds(subject)?
+            Self::read_ds(subject, pods).ok_or(NoForecast::Malformed)?
         } else {
-            Self::read_lws(subject)?
+            Self::read_lws(subject, pods)?
         };
+        set.controller = controller;
+        if controller == Controller::Upstream {
+            // A manifest can have fields that upstream's CRDs would drop.
+            set.updating_slices = set.slices;
+            for unit in &mut set.units {
+                unit.spec.failure_policy = None;
+                unit.spec.disruption_policy = None;
+                unit.spec.capacity_policy = None;
+            }
+        }
         let units = std::mem::take(&mut set.units).into_iter();
         (set.units, set.empty_units) = units.partition(|unit| unit.replicas > 0);
-        let per_slice: u64 = set.units.iter().map(|unit| unit.replicas).sum();
-        let groups = per_slice.saturating_mul(set.slices);
-        (1..=MAX_GROUPS).contains(&groups).then_some(set)
+        match set.desired_groups() {
+            0 => return Err(NoForecast::NoGroups),
+            1..=MAX_GROUPS => {}
+            _ => return Err(NoForecast::TooManyGroups),
+        }
+        let is_running = |unit: &Unit<'_>| (0..set.slices).all(|it| unit.missing_groups(it) == 0);
+        if subject.is_applied || set.units.iter().all(is_running) {
+            set.copies = set.serving_copies();
+        }
+        if subject.is_applied && set.copies.is_empty() {
+            return Err(NoForecast::NotServing);
+        }
+        Ok(set)
     }
 
-    fn read_lws(subject: Subject<'a>) -> Option<Self> {
-        let object: LeaderWorkerSet = serde_json::from_value(subject.object.clone()).ok()?;
-        let lws = Lws::from(object);
+    /// Returns the set as a running lws would manage it if its object were `object`.
+    pub fn under_lws<'b>(&self, object: &'b Value) -> Result<Set<'b>, NoForecast>
+    where
+        'a: 'b,
+    {
+        let subject = Subject {
+            object,
+            ..self.subject
+        };
+        Set::read(subject, self.pods, Controller::Lws)
+    }
+
+    fn read_lws(subject: Subject<'a>, pods: &'a [&'a Value]) -> Result<Self, NoForecast> {
+        let object = serde_json::from_value::<LeaderWorkerSet>(subject.object.clone());
+        let lws = Lws::from(object.map_err(|_| NoForecast::Malformed)?);
         if lws.meta.ds_key().is_some() {
-            return None;
+            return Err(NoForecast::Child);
         }
         let has_partition = lws.spec.partition() > 0;
-        let mut unit = Unit::new(lws.spec, groups(subject.pods), subject.is_applied);
+        let mut unit = Unit::new(lws.spec, groups(pods), subject.is_applied);
         unit.is_queued |= !label_of(subject.object, KUEUE_QUEUE).is_empty();
-        Some(Self {
+        Ok(Self {
             subject,
+            pods,
+            controller: Controller::Lws,
+            copies: Vec::new(),
             units: vec![unit],
             empty_units: Vec::new(),
             slices: 1,
@@ -127,10 +206,10 @@ impl<'a> Set<'a> {
         })
     }
 
-    fn read_ds(subject: Subject<'a>) -> Option<Self> {
+    fn read_ds(subject: Subject<'a>, pods: &'a [&'a Value]) -> Option<Self> {
         let object: DisaggregatedSet = serde_json::from_value(subject.object.clone()).ok()?;
         let ds = Ds::from(object);
-        let all = groups(subject.pods);
+        let all = groups(pods);
         let groups_of = |key: &ScalingUnit| -> Vec<Group<'a>> {
             let own = all.iter().filter(|group| group.belongs_to(key));
             own.cloned().collect()
@@ -177,6 +256,9 @@ impl<'a> Set<'a> {
         let is_confined = ds.spec.placement_type() != PlacementType::None && !topology.is_empty();
         Some(Self {
             subject,
+            pods,
+            controller: Controller::Lws,
+            copies: Vec::new(),
             units,
             empty_units: Vec::new(),
             slices,
@@ -190,10 +272,48 @@ impl<'a> Set<'a> {
     /// Returns the set as it is [before the rollout](Subject::rolls_from), or `None` if there is no
     /// rollout or that set has no groups.
     pub fn previous(&self) -> Option<Self> {
-        Self::read(Subject {
+        let subject = Subject {
             object: self.subject.rolls_from?,
             ..self.subject
-        })
+        };
+        Self::read(subject, self.pods, self.controller).ok()
+    }
+
+    /// Returns the desired groups of all roles and slices.
+    pub fn desired_groups(&self) -> u64 {
+        let per_slice: u64 = self.units.iter().map(|unit| unit.replicas).sum();
+        per_slice.saturating_mul(self.slices)
+    }
+
+    /// Returns how many desired groups of `unit` are not ready. A manifest is assumed to have none.
+    pub fn unready_groups(&self, unit: &Unit<'_>) -> u64 {
+        if !self.subject.is_applied {
+            return 0;
+        }
+        let ready = count(unit.groups.iter().filter(|group| group.is_ready()));
+        (unit.replicas * self.slices).saturating_sub(ready.into())
+    }
+
+    /// Returns whether the stored set has begun a rollout that has not finished.
+    pub fn is_rolling_out(&self) -> bool {
+        let key = if self.subject.kind == Kind::DisaggregatedSet {
+            ds_label::REVISION
+        } else {
+            label::REVISION
+        };
+        let groups = self.units.iter().flat_map(|unit| &unit.groups);
+        let revisions = BTreeSet::from_iter(groups.map(|group| label_of(group.leader, key)));
+        self.subject.is_applied
+            && (revisions.len() > 1
+                || true_since(self.subject.object, UPDATE_IN_PROGRESS).is_some())
+    }
+
+    /// Returns whether lws has added a surge group to the stored set for an eviction.
+    pub fn has_surge_eviction(&self) -> bool {
+        let mut conditions = list_at(self.subject.object, "/status/conditions").iter();
+        self.subject.is_applied
+            && (conditions.any(|it| it["type"] == SURGE_EVICTION)
+                || str_at(self.subject.object, "/status/state") == SURGE_EVICTION)
     }
 
     /// Returns the desired groups per slice of the named role or sub-role, or 0 if it does not
@@ -215,20 +335,6 @@ impl<'a> Set<'a> {
         self.subject.kind == Kind::LeaderWorkerSet && self.units.iter().any(stalls)
     }
 
-    /// Returns the key and value of the pod label that holds the set's name.
-    pub fn name_label(&self) -> (&'static str, &'a str) {
-        let name = name_of(self.subject.object);
-        if self.subject.kind == Kind::DisaggregatedSet {
-            (ds_label::NAME, name)
-        } else {
-            (label::NAME, name)
-        }
-    }
-
-    pub fn shares_namespace(&self, object: &Value) -> bool {
-        str_at(object, "/metadata/namespace") == str_at(self.subject.object, "/metadata/namespace")
-    }
-
     /// Returns the model's load time in seconds for the slowest role, or `None` if the time is
     /// unknown for any role.
     pub fn load_seconds(&self) -> Option<i64> {
@@ -236,20 +342,64 @@ impl<'a> Set<'a> {
         loads?.into_iter().max()
     }
 
-    /// Returns whether `unit` has only one group in the whole set, so that losing it stops the
-    /// model.
-    pub fn has_one_group_of(&self, unit: &Unit<'_>) -> bool {
-        self.slices == 1 && unit.replicas == 1
+    /// Returns whether the model depends on a single group of the unit at `index` in `units`.
+    pub fn has_one_group_of(&self, index: usize) -> bool {
+        let is_desired =
+            self.slices == 1 && self.units.get(index).is_some_and(|it| it.replicas == 1);
+        let is_serving = match self.copies.as_slice() {
+            [copy] => copy.get(index).is_some_and(|groups| groups.len() == 1),
+            _ => false,
+        };
+        is_desired || (self.subject.is_applied && is_serving)
     }
 
-    /// Returns the nodes whose loss would stop the model, because every slice would lose all groups
-    /// of some role.
-    pub fn critical_nodes(&self) -> BTreeSet<&'a str> {
-        let of_slices = (0..self.slices).map(|slice| {
-            let nodes = self.units.iter().flat_map(|unit| unit.shared_nodes(slice));
-            BTreeSet::from_iter(nodes)
-        });
-        of_slices.reduce(|a, b| &a & &b).unwrap_or_default()
+    /// Returns the indexes in `units` of the roles that have a node whose loss would stop the model:
+    /// each copy of the model would lose all ready groups of some role.
+    pub fn units_on_critical_nodes(&self) -> BTreeSet<usize> {
+        let shared_nodes = |groups: &Vec<Group<'a>>| {
+            let nodes = groups.iter().map(Group::nodes);
+            nodes.reduce(|a, b| &a & &b).unwrap_or_default()
+        };
+        let copies = self.copies.iter();
+        let of_copies = copies.map(|copy| BTreeSet::from_iter(copy.iter().flat_map(shared_nodes)));
+        let critical = of_copies.reduce(|a, b| &a & &b).unwrap_or_default();
+        let units = self.copies.iter().flat_map(|copy| copy.iter().enumerate());
+        units
+            .filter(|(_, groups)| !shared_nodes(groups).is_disjoint(&critical))
+            .map(|(index, _)| index)
+            .collect()
+    }
+
+    /// Returns the indexes in `units` of the roles that would lose all ready groups of a copy of the
+    /// model without these nodes. Returns none if another copy would keep serving.
+    pub fn units_stopped_without(&self, nodes: &BTreeSet<&str>) -> BTreeSet<usize> {
+        let mut stopped = BTreeSet::new();
+        for copy in &self.copies {
+            let units = copy.iter().enumerate();
+            let lost = units.filter(|(_, groups)| groups.iter().all(|it| it.is_on(nodes)));
+            let lost = Vec::from_iter(lost.map(|(index, _)| index));
+            if lost.is_empty() {
+                return BTreeSet::new();
+            }
+            stopped.extend(lost);
+        }
+        stopped
+    }
+
+    fn serving_copies(&self) -> Vec<Vec<Vec<Group<'a>>>> {
+        let mut copies = BTreeMap::new();
+        for (index, unit) in self.units.iter().enumerate() {
+            for group in unit.groups.iter().filter(|group| group.is_ready()) {
+                let key = (group.slice, label_of(group.leader, ds_label::REVISION));
+                let copy = copies.entry(key);
+                let copy = copy.or_insert_with(|| vec![Vec::new(); self.units.len()]);
+                if let Some(groups) = copy.get_mut(index) {
+                    groups.push(group.clone());
+                }
+            }
+        }
+        let has_every_role = |copy: &Vec<Vec<Group<'_>>>| copy.iter().all(|it| !it.is_empty());
+        copies.into_values().filter(has_every_role).collect()
     }
 }
 
@@ -257,7 +407,7 @@ impl<'a> Unit<'a> {
     /// Creates the single unit that represents a LeaderWorkerSet with this spec.
     fn new(spec: LeaderWorkerSetSpec, groups: Vec<Group<'a>>, is_applied: bool) -> Self {
         let templates = &spec.leader_worker_template;
-        let running = groups.first().filter(|_| is_applied);
+        let running = groups.iter().find(|it| is_applied && it.is_ready());
         let leader = match running {
             Some(group) => group.leader.clone(),
             None => templates.leader_template().to_value(),
@@ -332,32 +482,28 @@ impl<'a> Unit<'a> {
         })
     }
 
-    /// Returns the median time in seconds that the groups took to load the model. The time is
-    /// overestimated for a group that later became unready and recovered.
+    /// Returns the seconds that a group takes to load the model, if they are known.
+    ///
+    /// A pod shows only when it last became ready. A readiness probe that failed in between can only
+    /// lengthen a group's time, so this takes the shortest time among the groups.
     pub fn load_seconds(&self) -> Option<i64> {
         if !self.has_probe() {
             return None;
         }
+        let policy = self.spec.failure_policy.as_ref();
+        let deadline = policy.and_then(|it| it.startup_deadline_seconds);
+        let limit = deadline.map_or(STARTUP_SECONDS, i64::from);
         let (groups, policy) = (self.groups.iter(), self.spec.startup_policy());
-        let mut loads = Vec::from_iter(groups.filter_map(|group| group.load_seconds(policy)));
-        loads.sort_unstable();
-        loads.get(loads.len() / 2).copied()
+        groups
+            .filter_map(|group| group.load_seconds(policy, limit))
+            .min()
     }
 
-    /// Returns the number of desired groups of a slice that do not exist yet.
+    /// Returns the number of desired groups of a slice that have no scheduled leader yet.
     pub fn missing_groups(&self, slice: u64) -> u64 {
-        let existing = count(self.groups.iter().filter(|group| group.slice == slice));
-        self.replicas.saturating_sub(existing.into())
-    }
-
-    /// Returns the nodes on which every desired group of a slice has a pod.
-    pub fn shared_nodes(&self, slice: u64) -> BTreeSet<&'a str> {
-        if self.missing_groups(slice) > 0 {
-            return BTreeSet::new();
-        }
         let groups = self.groups.iter().filter(|group| group.slice == slice);
-        let nodes = groups.map(Group::nodes);
-        nodes.reduce(|a, b| &a & &b).unwrap_or_default()
+        let scheduled = count(groups.filter(|group| !node_of(group.leader).is_empty()));
+        self.replicas.saturating_sub(scheduled.into())
     }
 }
 
@@ -365,6 +511,31 @@ impl<'a> Group<'a> {
     pub fn nodes(&self) -> BTreeSet<&'a str> {
         let nodes = self.pods().into_iter().map(node_of);
         nodes.filter(|node| !node.is_empty()).collect()
+    }
+
+    /// Returns whether the group has a pod on any of these nodes.
+    pub fn is_on(&self, nodes: &BTreeSet<&str>) -> bool {
+        self.nodes().iter().any(|node| nodes.contains(node))
+    }
+
+    /// Returns the leader, or else the workers.
+    pub fn members(&self, is_leader: bool) -> &[&'a Value] {
+        if is_leader {
+            std::slice::from_ref(&self.leader)
+        } else {
+            &self.workers
+        }
+    }
+
+    /// Returns whether the group has all its pods, and they are ready. With the `group-ready`
+    /// readiness gate, the leader's condition already says so.
+    fn is_ready(&self) -> bool {
+        let is_ready = |pod: &&Value| true_since(pod, "Ready").is_some();
+        let size = annotation_of(self.leader, annotation::SIZE).and_then(|it| it.parse().ok());
+        let has_ready_workers = self.workers.iter().all(is_ready)
+            && size.is_none_or(|size: usize| self.workers.len() + 1 >= size);
+        is_ready(&self.leader)
+            && (has_ready_workers || true_since(self.leader, GROUP_READY).is_some())
     }
 
     fn pods(&self) -> Vec<&'a Value> {
@@ -379,9 +550,13 @@ impl<'a> Group<'a> {
             && sub_role.is_none_or(|name| label_of(self.leader, ds_label::SUBROLE) == name)
     }
 
-    /// Returns the seconds from when the group was scheduled until it became ready. Returns `None`
-    /// if a pod is not ready or a container has restarted.
-    fn load_seconds(&self, policy: StartupPolicy) -> Option<i64> {
+    /// Returns the seconds from when the group was scheduled until it became ready.
+    ///
+    /// Returns `None` if a pod is not ready or a container has restarted. Also returns `None` if the
+    /// time is longer than a start can take, because the group must have become ready a second time.
+    /// The pods' startup probes give that limit, or else `limit` does, in seconds.
+    // Test: `probe_that_failed_long_after_the_start_does_not_count_as_a_load`.
+    fn load_seconds(&self, policy: StartupPolicy, limit: i64) -> Option<i64> {
         let (mut scheduled, mut ready) = (Vec::new(), Vec::new());
         for pod in self.pods() {
             let mut containers = list_at(pod, "/status/containerStatuses").iter();
@@ -396,14 +571,36 @@ impl<'a> Group<'a> {
             StartupPolicy::LeaderReady => scheduled.into_iter().min()?,
         };
         let end = ready.into_iter().max()?;
-        Some(end.duration_since(start).as_secs().max(0))
+        let deadline = match self.pods().into_iter().filter_map(probe_deadline).max() {
+            Some(deadline) => deadline,
+            None => start.as_second().saturating_add(limit),
+        };
+        (end.as_second() <= deadline).then_some(end.duration_since(start).as_secs().max(0))
     }
 }
 
+/// Returns the Unix time by which a pod with a startup probe first became ready. That is when the
+/// probe's time ended, plus the time until the first readiness probe.
+fn probe_deadline(pod: &Value) -> Option<i64> {
+    let statuses = list_at(pod, "/status/containerStatuses").iter();
+    let starts = statuses.filter_map(|it| str_at(it, "/state/running/startedAt").parse().ok());
+    let started: Timestamp = starts.max().or(true_since(pod, "PodScheduled"))?;
+    let limits = list_at(pod, "/spec/containers")
+        .iter()
+        .filter_map(|container| {
+            let readiness = |field: &str| raw(container, "/readinessProbe")[field].as_i64();
+            let first_readiness = readiness("initialDelaySeconds")
+                .unwrap_or(0)
+                .saturating_add(readiness("periodSeconds").unwrap_or(10));
+            Some(startup_probe_seconds(container)?.saturating_add(first_readiness))
+        });
+    Some(started.as_second().saturating_add(limits.max()?))
+}
+
 /// Sorts the pods that are not terminating into groups, and omits groups without a leader.
-fn groups(pods: &[Value]) -> Vec<Group<'_>> {
+fn groups<'a>(pods: &[&'a Value]) -> Vec<Group<'a>> {
     let mut members: BTreeMap<(&str, &str), Vec<&Value>> = BTreeMap::new();
-    for pod in pods {
+    for &pod in pods {
         if raw(pod, "/metadata/deletionTimestamp").is_null() {
             let key = (
                 label_of(pod, label::NAME),
@@ -429,23 +626,31 @@ fn groups(pods: &[Value]) -> Vec<Group<'_>> {
     groups
 }
 
-fn true_since(pod: &Value, condition: &str) -> Option<Timestamp> {
-    let mut conditions = list_at(pod, "/status/conditions").iter();
+fn true_since(object: &Value, condition: &str) -> Option<Timestamp> {
+    let mut conditions = list_at(object, "/status/conditions").iter();
     let found = conditions.find(|it| it["type"] == condition && it["status"] == "True")?;
-    str_at(found, "/lastTransitionTime").parse().ok()
+    Some(
+        str_at(found, "/lastTransitionTime")
+            .parse()
+            .unwrap_or_default(),
+    )
 }
 
 pub(super) fn name_of(object: &Value) -> &str {
     str_at(object, "/metadata/name")
 }
 
+pub(super) fn namespace_of(object: &Value) -> &str {
+    str_at(object, "/metadata/namespace")
+}
+
 pub(super) fn node_of(pod: &Value) -> &str {
-    str_at(pod, "/spec/nodeName")
+    pod["spec"]["nodeName"].as_str().unwrap_or_default()
 }
 
 /// Returns the value of a label, which is empty if the object lacks it.
 pub(super) fn label_of<'a>(object: &'a Value, key: &str) -> &'a str {
-    raw(object, "/metadata/labels")[key]
+    object["metadata"]["labels"][key]
         .as_str()
         .unwrap_or_default()
 }

@@ -13,11 +13,16 @@ use crate::model::Kind;
 use crate::testing::{at, merged};
 
 mod annotations;
+mod drains;
 mod max_unavailable;
+mod patches;
+mod predictions;
 
 const GPU: &str = "nvidia.com/gpu";
 /// The seconds that every pod in the fixtures took to become ready.
 const LOAD: i64 = 600;
+/// The seconds that Kubernetes takes to notice a lost node.
+const NOTICE: i64 = 50;
 const WAIT: &str = "disruptionPolicy: {waitForReplacementSeconds: 720}";
 const SURGE: &str =
     "rolloutStrategy: {rollingUpdateConfiguration: {maxSurge: 1, maxUnavailable: 0}}";
@@ -55,6 +60,7 @@ impl Fixture {
             kind,
             object: json!({"metadata": {"name": "llm", "namespace": "ns"}, "spec": spec}),
             cluster: Cluster {
+                nodes: Some(Vec::new()),
                 quotas: Some(Vec::new()),
                 ..Cluster::default()
             },
@@ -116,13 +122,17 @@ impl Fixture {
         }
     }
 
+    fn nodes(&mut self) -> &mut Vec<Value> {
+        self.cluster.nodes.as_mut().unwrap()
+    }
+
     fn add_node(&mut self, fields: &str) -> String {
-        let name = format!("node-{}", self.cluster.nodes.len());
+        let name = format!("node-{}", self.nodes().len());
         let node = json!({
             "metadata": {"name": name, "labels": {"pool": "a", "rack": "free"}},
             "status": {"allocatable": {GPU: "8", "pods": "110"}},
         });
-        self.cluster.nodes.push(merged(node, yaml(fields)));
+        self.nodes().push(merged(node, yaml(fields)));
         name
     }
 
@@ -133,17 +143,32 @@ impl Fixture {
         self
     }
 
-    fn forecast(&self) -> Forecast {
-        let mut pods = self.cluster.pods.clone();
-        pods.retain(|pod| pod["metadata"]["namespace"] == "ns");
-        let subject = Subject {
+    /// Returns the set, which counts as a manifest if the cluster has no pods.
+    fn subject(&self) -> Subject<'_> {
+        Subject {
             kind: self.kind,
             object: &self.object,
-            pods: &pods,
-            is_applied: true,
+            is_applied: !self.cluster.pods.is_empty(),
             rolls_from: None,
-        };
-        forecast(subject, Some(&self.cluster)).unwrap()
+        }
+    }
+
+    fn forecast(&self) -> Forecast {
+        forecast(&[self.subject()], &self.cluster, &[])
+            .remove(0)
+            .unwrap()
+    }
+
+    /// Merges `fields` into every pod.
+    fn with_pods(mut self, fields: &str) -> Self {
+        for pod in &mut self.cluster.pods {
+            json_patch::merge(pod, &yaml(fields));
+        }
+        self
+    }
+
+    fn make_unready(&mut self, pod: usize) {
+        self.cluster.pods[pod]["status"]["conditions"][1]["status"] = json!("False");
     }
 
     /// Returns `yes`, or the name of what is missing or unknown.
@@ -234,8 +259,7 @@ fn quota_must_allow_the_whole_group() {
         ("count/statefulsets.apps", 4, 2, "yes"),
     ] {
         let mut fixture = Fixture::lws("").with_nodes(2, "");
-        let quota =
-            json!({"spec": {"hard": {resource: hard}}, "status": {"used": {resource: used}}});
+        let quota = json!({"metadata": {"namespace": "ns"}, "spec": {"hard": {resource: hard}}, "status": {"used": {resource: used}}});
         fixture.cluster.quotas = Some(vec![quota]);
         assert_eq!(
             json!(fixture.forecast().capacity)["answer"],
@@ -337,7 +361,7 @@ fn capacity_is_unknown_for_what_the_estimate_does_not_model() {
 #[test]
 fn shared_volume_counts_only_if_it_is_known_to_suit_every_node() {
     let pod = in_pod("volumes: [{persistentVolumeClaim: {claimName: model}}]");
-    let claim = "metadata: {name: model}, spec: {accessModes: [ReadOnlyMany], volumeName: disk}";
+    let claim = "metadata: {name: model, namespace: ns}, spec: {accessModes: [ReadOnlyMany], volumeName: disk}";
     for (volume, expected) in [
         ("metadata: {name: disk}", "yes"),
         (
@@ -384,13 +408,13 @@ fn outcomes_follow_from_the_spec_and_the_free_capacity() {
             1,
             [down(LOAD), WaitsForCapacity, DownUntilCapacity],
         ),
-        (both.as_str(), 2, [Serves, Serves, down(LOAD + 30)]),
+        (both.as_str(), 2, [Serves, Serves, down(LOAD + NOTICE + 30)]),
         (
             "disruptionPolicy: {waitForReplacementSeconds: 100}",
             2,
-            [too_long, down(LOAD), down(LOAD + 30)],
+            [too_long, down(LOAD), down(LOAD + NOTICE + 30)],
         ),
-        (hash, 1, [down(LOAD), down(LOAD), down(LOAD + 30)]),
+        (hash, 1, [down(LOAD), down(LOAD), down(LOAD + NOTICE + 30)]),
         (
             "disruptionPolicy: {maxUnavailable: 0}",
             2,
@@ -418,7 +442,7 @@ fn outcomes_follow_from_the_spec_and_the_free_capacity() {
 #[test]
 fn capacity_on_the_drained_node_does_not_help_a_drain() {
     let mut fixture = Fixture::lws(&format!("{WAIT}, {SURGE}"));
-    fixture.cluster.nodes[0]["status"]["allocatable"][GPU] = json!("24");
+    fixture.nodes()[0]["status"]["allocatable"][GPU] = json!("24");
     let outcomes = fixture.forecast().outcomes;
     assert_eq!(
         [outcomes.drain, outcomes.rollout],
@@ -519,7 +543,7 @@ fn workers_need_the_hook_only_if_they_stop_with_the_leader() {
 
 #[test]
 fn hook_of_a_sidecar_does_not_count_for_the_engine_and_stays() {
-    let engine = "{name: c, resources: {limits: {nvidia.com/gpu: 8}}}";
+    let engine = "{name: c, readinessProbe: {}, resources: {limits: {nvidia.com/gpu: 8}}}";
     let sidecar = "{name: proxy, lifecycle: {preStop: {exec: {command: [drain]}}}}";
     let found = Fixture::lws(&in_pod(&format!("containers: [{engine}, {sidecar}]"))).forecast();
     assert!(!found.requests.has_pre_stop_hook);

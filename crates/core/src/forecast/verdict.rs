@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 /// An estimate of whether additional pods fit, ordered from best to worst. The estimate ignores
-/// node autoscalers, preemption and the pending pods of other workloads.
+/// node autoscalers and the pending pods of other workloads.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(tag = "answer", rename_all = "camelCase")]
 pub enum Capacity {
@@ -25,7 +25,7 @@ pub enum Capacity {
 
 impl Capacity {
     /// Returns whether the pods fit, or `assumed` if that is unknown.
-    pub(super) fn fits(&self, assumed: bool) -> bool {
+    pub fn fits(&self, assumed: bool) -> bool {
         match self {
             Self::Yes => true,
             Self::Unknown { .. } => assumed,
@@ -34,12 +34,10 @@ impl Capacity {
     }
 }
 
-/// Why free capacity could not be estimated.
+/// Why free capacity could not be estimated. If several reasons apply, the last one is reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum UnknownReason {
-    /// The nodes or the pods of the cluster could not be listed.
-    Cluster,
     /// The ResourceQuotas could not be listed, or the group would exceed a quota that may not apply
     /// to it, such as a scoped quota.
     Quota,
@@ -52,10 +50,12 @@ pub enum UnknownReason {
     Affinity,
     /// The pods use a PersistentVolumeClaim that some nodes may be unable to mount.
     Volumes,
-    /// The pods use host ports.
-    HostPorts,
     /// The pods lack a toleration that they need, but admission may add it.
     Tolerations,
+    /// The pods fit only if the scheduler preempts pods of a lower priority.
+    Preemption,
+    /// The nodes or the pods of the cluster could not be listed.
+    Cluster,
 }
 
 /// Why an additional group does not fit. `role` is `ROLE[/SUB-ROLE]`, or empty for a
@@ -88,4 +88,6 @@ pub enum MissingCapacity {
         /// The exceeded entry, such as `requests.nvidia.com/gpu`.
         resource: String,
     },
+    /// A pod needs a volume that is tied to the drained or lost node.
+    LocalVolume,
 }

@@ -13,10 +13,18 @@ pub fn sentences(message: &str) -> usize {
     message.split(". ").filter(is_own).count()
 }
 
-/// Returns the last sentence of a message if it starts with "If", which marks conditional advice.
-pub fn conditional_remedy(message: &str) -> Option<&str> {
+/// The remedy for a rollout whose slices each hold a part of the capacity that one of them needs.
+pub(crate) const SPLIT_CAPACITY_REMEDY: &str = "If the slices wait for each other because they \
+    have split the free capacity, add capacity, or undo the rollout and repeat it with \
+    maxConcurrentSliceUpdates: 1";
+/// The start of the remedy for a rollout that `maxUnavailable` blocks. The fields to raise follow.
+pub(crate) const RAISE_LIMITS_REMEDY: &str =
+    "If the new groups need the capacity or the volumes of the old ones, raise";
+
+/// Returns the remedy for a blocked rollout, if the `message` of a DisaggregatedSet ends with one.
+pub fn rollout_remedy(message: &str) -> Option<&str> {
     let (_, last) = message.rsplit_once(". ")?;
-    last.starts_with("If ").then_some(last)
+    (last == SPLIT_CAPACITY_REMEDY || last.starts_with(RAISE_LIMITS_REMEDY)).then_some(last)
 }
 
 /// Formats the end of the advice "raise maxUnavailable of `unit` to `value`". `unit` names a role

@@ -383,7 +383,7 @@ fn duplicate_installations(installation: &Installation) -> Check {
     }
 }
 
-fn is_held(lease: &Lease, now: Timestamp) -> bool {
+pub(super) fn is_held(lease: &Lease, now: Timestamp) -> bool {
     let Some(spec) = &lease.spec else {
         return false;
     };

@@ -21,6 +21,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use super::checks::is_held;
 use super::configuration;
 use super::permissions::{self, Permission};
 use crate::cluster::{Cluster, DRY_RUN};
@@ -33,6 +34,8 @@ pub const CRDS: [&str; 3] = [
     "disaggregatedsets.disaggregatedset.x-k8s.io",
     "disaggregatedsetrolescalers.disaggregatedset.x-k8s.io",
 ];
+/// The default namespace of the manager.
+pub const NAMESPACE: &str = "lws-system";
 /// The default name of the leader election Lease.
 const LEASE: &str = "b8b2488c.x-k8s.io";
 const DEPLOYMENT: &str = "lws-controller-manager";
@@ -221,6 +224,20 @@ where
     K: Clone + std::fmt::Debug + DeserializeOwned,
 {
     api.get_opt(name).await.map_err(error_message)
+}
+
+/// Returns whether a manager holds the leader election Lease. Returns `None` if the user can read no
+/// such Lease, for example because leader election is disabled.
+pub async fn is_manager_running(client: &Client, now: Timestamp) -> Option<bool> {
+    let leases = match leases(client).await {
+        Ok(leases) => leases,
+        Err(_) => Vec::from_iter(
+            get(&Api::namespaced(client.clone(), NAMESPACE), LEASE)
+                .await
+                .ok()?,
+        ),
+    };
+    (!leases.is_empty()).then(|| leases.iter().any(|lease| is_held(lease, now)))
 }
 
 async fn leases(client: &Client) -> Result<Vec<Lease>, String> {

@@ -1,105 +1,183 @@
-//! Formats a forecast as human-readable text.
+//! Formats the forecast of one set as human-readable text.
 
-use lws_api::names::annotation::OVERRIDES;
 use lws_core::forecast::{
-    Capacity, CapacityCondition, Forecast, MissingCapacity, PolicyChange, PredictedOutcome, Remedy,
-    RunningRequests, SLEEP_SECONDS, UnknownReason, WAIT_SECONDS,
+    Capacity, Forecast, MissingCapacity, NoForecast, Note, PredictedOutcome, Remedy, UnknownReason,
 };
-use serde_json::Value;
 
+use super::{Entry, Manager, Prediction, advice, table};
 use crate::output::{Colors, Style, age, one_line, wrap};
 
-/// The set that the printed commands change.
-#[derive(Clone, Copy)]
-pub struct Commands<'a> {
-    /// The kubectl arguments that select the set.
-    pub target: &'a str,
-    /// Whether the forecast describes a stored set, as opposed to a manifest.
-    pub is_applied: bool,
+/// The warning for a manager whose Lease has expired.
+pub const STOPPED: &str = "The manager of lws is not running, so no policy acts and no group is \
+                           replaced. Run kubectl lws doctor.";
+
+/// Text that is wrapped to the width of the terminal.
+pub struct Page {
+    pub text: String,
+    width: usize,
+    colors: Colors,
 }
 
-pub fn render(forecast: &Forecast, commands: Commands<'_>, width: usize, colors: Colors) -> String {
-    let paragraph = |style: Style, prefix: &str, text: &str| -> String {
-        let indent = " ".repeat(prefix.len().max(2));
-        let lines = wrap(text, prefix, &indent, width).into_iter();
-        lines
-            .map(|line| colors.paint(style, &line) + "\n")
-            .collect()
-    };
-    let row =
-        |style: Style, title: &str, text: &str| paragraph(style, &format!("  {title:<13}"), text);
-    let line = |text: &str| paragraph(Style::Plain, "", text);
-
-    let mut text = line(if commands.is_applied {
-        "If this happened now:"
-    } else {
-        "If this happened once the manifest is applied:"
-    });
-    let outcomes = &forecast.outcomes;
-    for (title, outcome) in [
-        ("Node drain", &outcomes.drain),
-        ("Rollout", &outcomes.rollout),
-        ("Crash", &outcomes.crash),
-        ("Lost node", &outcomes.lost_node),
-    ] {
-        text += &row(style(outcome), title, &describe(outcome));
+impl Page {
+    /// Starts a page. Its first line says which controller the forecast assumes, unless that is a
+    /// running manager of lws.
+    pub fn new(manager: Manager, width: usize, colors: Colors) -> Self {
+        let mut page = Self {
+            text: String::new(),
+            width,
+            colors,
+        };
+        match manager {
+            Manager::Running => {}
+            Manager::AssumedRunning => page.line(
+                "The manager's Lease could not be read. The forecast assumes that lws is running.",
+            ),
+            Manager::Stopped => page.paragraph(Style::Error, "", STOPPED),
+            Manager::Upstream => page.line(
+                "The upstream controller manages this cluster. An arrow shows the result with lws \
+                 and its policies.",
+            ),
+        }
+        page
     }
-    let hook_style = if forecast.requests.has_pre_stop_hook {
-        Style::Success
-    } else {
-        Style::Warning
-    };
-    text += &row(hook_style, "Requests", &requests(forecast.requests));
 
-    text += &line(&format!(
-        "Free capacity for one more group of each role: {}",
-        capacity(&forecast.capacity)
+    pub fn line(&mut self, text: &str) {
+        self.paragraph(Style::Plain, "", text);
+    }
+
+    fn paragraph(&mut self, style: Style, prefix: &str, text: &str) {
+        let indent = " ".repeat(prefix.len().max(2));
+        for line in wrap(text, prefix, &indent, self.width) {
+            self.text += &(self.colors.paint(style, &line) + "\n");
+        }
+    }
+
+    fn row(&mut self, style: Style, title: &str, text: &str) {
+        self.paragraph(style, &format!("  {title:<13}"), text);
+    }
+
+    fn outcomes(&mut self, forecast: &Forecast, manager: Manager) {
+        for (title, now, with_policies) in events(forecast) {
+            let text = table::with_arrow(describe(now), now, with_policies, manager);
+            self.row(style(now), title, &text);
+        }
+    }
+}
+
+/// Formats the outcomes of a stored set, and the command that prints the rest.
+pub fn summary(
+    entry: &Entry,
+    manager: Manager,
+    flags: &str,
+    width: usize,
+    colors: Colors,
+) -> String {
+    let mut page = Page::new(manager, width, colors);
+    if let Prediction::Forecast(forecast) = &entry.prediction {
+        page.line("If this happened now:");
+        page.outcomes(forecast, manager);
+    }
+    let command = one_line(&format!("kubectl lws forecast {}", entry.target(flags)));
+    page.text + &format!("For the details and the remedies, run: {command}\n")
+}
+
+/// Formats the outcomes, the free capacity and the remedies. `flags` are the connection flags that
+/// the printed commands repeat.
+pub fn details(
+    entry: &Entry,
+    manager: Manager,
+    flags: &str,
+    width: usize,
+    colors: Colors,
+) -> String {
+    let mut page = Page::new(manager, width, colors);
+    let set = format!("{} {}", entry.kind, entry.name);
+    let forecast = match &entry.prediction {
+        Prediction::Forecast(forecast) => forecast,
+        Prediction::NoForecast(reason) => {
+            page.line(&format!("{set} {}.", no_forecast(*reason)));
+            return page.text;
+        }
+    };
+    let load = match forecast.load_seconds {
+        Some(seconds) => format!("loads in about {}", age(seconds)),
+        None => "has an unknown load time".to_owned(),
+    };
+    let when = if entry.is_applied {
+        "now"
+    } else {
+        "once the manifest is applied"
+    };
+    page.line(&format!("{set} {load}. If this happened {when}:"));
+    page.outcomes(forecast, manager);
+    let advises_hook = |it: &Remedy| matches!(it, Remedy::AddPreStopHook { .. });
+    let seconds = forecast.requests.grace_period_seconds;
+    if forecast.requests.has_pre_stop_hook {
+        let text = format!("A preStop hook lets running requests finish, for at most {seconds}s.");
+        page.row(Style::Success, "Requests", &text);
+    } else if !forecast.remedies.iter().any(advises_hook) {
+        let text = "No preStop hook: stopping a pod can cut off its requests.";
+        page.row(Style::Warning, "Requests", text);
+    }
+    for it in &forecast.notes {
+        page.paragraph(Style::Warning, "", &note(*it, forecast));
+    }
+
+    let of_each_role = if forecast.roles > 1 {
+        " of each role"
+    } else {
+        ""
+    };
+    let estimate = capacity(&forecast.capacity);
+    page.line(&format!(
+        "Free capacity for one more group{of_each_role}: {estimate}"
     ));
     if let Some(at_once) = &forecast.capacity_in_updating_slices
         && *at_once != forecast.capacity
     {
-        text += &line(&format!(
-            "Free capacity for all slices that update at once: {}",
-            capacity(at_once)
+        let estimate = capacity(at_once);
+        page.line(&format!(
+            "Free capacity for all slices that update at once: {estimate}"
         ));
     }
-    text += &line(&match forecast.load_seconds {
-        Some(seconds) => format!(
-            "Time to load the model: about {} (measured on the running groups).",
-            age(seconds)
-        ),
-        None => "Time to load the model: unknown.".to_owned(),
-    });
 
     if !forecast.remedies.is_empty() {
-        text += &line(if forecast.has_overrides {
-            "To improve this (fields in the overrides annotation take precedence over the spec):"
-        } else {
-            "To improve this:"
-        });
+        page.line("To improve this:");
     }
     for remedy in &forecast.remedies {
-        text += &paragraph(Style::Plain, "  - ", &advice(remedy, forecast));
+        page.paragraph(
+            Style::Plain,
+            "  - ",
+            &advice::describe(remedy, forecast, manager),
+        );
         // A command is not wrapped, so that it can be pasted.
-        for part in command(remedy, commands.target, forecast.has_overrides) {
-            text += &format!("      {}\n", one_line(&part));
+        for line in advice::command(remedy, forecast, &entry.target(flags)) {
+            page.text += &format!("      {}\n", one_line(&line));
         }
     }
-    text
+    page.text
 }
 
-fn style(outcome: &PredictedOutcome) -> Style {
+/// Lists the title of each event, its outcome now, and its outcome with the advised policies.
+pub fn events(forecast: &Forecast) -> [(&'static str, &PredictedOutcome, &PredictedOutcome); 4] {
+    let (now, advised) = (&forecast.outcomes, &forecast.with_policies);
+    [
+        ("Node drain", &now.drain, &advised.drain),
+        ("Rollout", &now.rollout, &advised.rollout),
+        ("Crash", &now.crash, &advised.crash),
+        ("Lost node", &now.lost_node, &advised.lost_node),
+    ]
+}
+
+pub fn style(outcome: &PredictedOutcome) -> Style {
     match outcome {
         PredictedOutcome::Serves | PredictedOutcome::Degraded => Style::Success,
-        PredictedOutcome::LoadsTooLong { .. }
-        | PredictedOutcome::Down { .. }
-        | PredictedOutcome::DownUntilCapacity
-        | PredictedOutcome::DownUntilNodeReturns => Style::Error,
+        _ if outcome.is_outage() => Style::Error,
         _ => Style::Warning,
     }
 }
 
-fn describe(outcome: &PredictedOutcome) -> String {
+pub fn describe(outcome: &PredictedOutcome) -> String {
     match outcome {
         PredictedOutcome::Serves => {
             "Keeps serving: a new group is ready before an old one stops.".into()
@@ -113,6 +191,10 @@ fn describe(outcome: &PredictedOutcome) -> String {
         PredictedOutcome::WaitsForCapacity => {
             "Waits for capacity; the old groups keep serving.".into()
         }
+        PredictedOutcome::WaitsForGroups => {
+            "Waits until the unready groups serve again; the others keep serving.".into()
+        }
+        PredictedOutcome::WaitsForManager => "Cannot start until the manager runs.".into(),
         PredictedOutcome::MayStall => {
             "May stall, because slices compete for capacity; the old groups keep serving.".into()
         }
@@ -122,6 +204,11 @@ fn describe(outcome: &PredictedOutcome) -> String {
         }
         PredictedOutcome::Unprobed => {
             "Can be down: without a readiness probe, a loading group counts as ready.".into()
+        }
+        PredictedOutcome::MayShareNode => "Can be down: the groups may share a node.".into(),
+        PredictedOutcome::MayBeDown => "Can be down until a new group has loaded the model.".into(),
+        PredictedOutcome::MayLoseCapacity => {
+            "Can be down: another set on these nodes needs the same free capacity.".into()
         }
         PredictedOutcome::LoadsTooLong {
             seconds,
@@ -137,6 +224,13 @@ fn describe(outcome: &PredictedOutcome) -> String {
         PredictedOutcome::Down { seconds: None } => {
             "Down until a new group has loaded the model.".into()
         }
+        PredictedOutcome::MayStayDown => {
+            "Can be down until the node returns: the new leader may stay in its old domain.".into()
+        }
+        PredictedOutcome::DownUntilVolumeReturns => {
+            "Down until the node returns, because a volume is tied to it.".into()
+        }
+        PredictedOutcome::DownUntilManagerRuns => "Down until the manager runs.".into(),
         PredictedOutcome::DownUntilCapacity => {
             "Down until the node returns or a node is added.".into()
         }
@@ -154,18 +248,6 @@ fn describe(outcome: &PredictedOutcome) -> String {
     }
 }
 
-fn requests(requests: RunningRequests) -> String {
-    let seconds = requests.grace_period_seconds;
-    if requests.has_pre_stop_hook {
-        format!("A preStop hook lets running requests finish, for at most {seconds}s.")
-    } else {
-        format!(
-            "No preStop hook: stopping a pod can cut off its requests. The grace period is \
-             {seconds}s."
-        )
-    }
-}
-
 fn capacity(capacity: &Capacity) -> String {
     match capacity {
         Capacity::Yes => "yes (estimated).".to_owned(),
@@ -174,22 +256,41 @@ fn capacity(capacity: &Capacity) -> String {
     }
 }
 
-fn unknown_reason(reason: UnknownReason) -> &'static str {
-    match reason {
-        UnknownReason::Cluster => {
-            "The cluster's nodes and pods were not listed. The estimate needs permission to list \
-             them, and a response within 3s."
-        }
-        UnknownReason::Quota => "A ResourceQuota could not be read, or may block the group.",
-        UnknownReason::Scheduler => {
-            "The estimate does not cover Kueue, scheduling gates, gangs or custom schedulers."
-        }
-        UnknownReason::Devices => "The nodes do not report whether the pods' devices are free.",
-        UnknownReason::Affinity => "The estimate does not cover pod affinity or topology spread.",
-        UnknownReason::Volumes => "A volume may be tied to a node or a zone.",
-        UnknownReason::HostPorts => "The estimate does not cover host ports.",
-        UnknownReason::Tolerations => "The pods fit only if admission adds a toleration to them.",
-    }
+/// Says what is unknown, and how the user can find out.
+fn unknown_reason(reason: UnknownReason) -> String {
+    let try_it = "To find out, add a replica, and see whether its pods are scheduled.";
+    let (cause, check) = match reason {
+        UnknownReason::Cluster => (
+            "The nodes and pods of the whole cluster were not listed.",
+            "To find out, run kubectl lws forecast as a user who may list them.",
+        ),
+        UnknownReason::Quota => (
+            "A ResourceQuota could not be read, or may block the group.",
+            "To find out, run kubectl describe quota.",
+        ),
+        UnknownReason::Scheduler => (
+            "The estimate does not cover Kueue, scheduling gates, gangs or custom schedulers.",
+            try_it,
+        ),
+        UnknownReason::Devices => (
+            "The nodes do not report whether the pods' devices are free.",
+            "To find out, compare the ResourceSlices with the ResourceClaims of all namespaces.",
+        ),
+        UnknownReason::Affinity => (
+            "The estimate does not cover pod affinity or topology spread.",
+            try_it,
+        ),
+        UnknownReason::Volumes => ("A volume may be tied to a node or a zone.", try_it),
+        UnknownReason::Tolerations => (
+            "The pods fit only if admission adds a toleration to them.",
+            "To find out, apply the manifest, and look again.",
+        ),
+        UnknownReason::Preemption => (
+            "The group fits only by preempting pods of a lower priority.",
+            "If those pods may be preempted, the capacity is free.",
+        ),
+    };
+    format!("{cause} {check}")
 }
 
 fn lack(lack: &MissingCapacity) -> String {
@@ -228,149 +329,54 @@ fn lack(lack: &MissingCapacity) -> String {
         MissingCapacity::Quota { name, resource } => {
             format!("The ResourceQuota {name} has too little {resource} left.")
         }
+        MissingCapacity::LocalVolume => "A volume is tied to a node.".to_owned(),
     }
 }
 
-fn advice(remedy: &Remedy, forecast: &Forecast) -> String {
-    match remedy {
-        Remedy::AddReadinessProbe => {
-            String::from("Add a readinessProbe that passes once the model is loaded.")
+fn note(note: Note, forecast: &Forecast) -> String {
+    let no_surge_group = "A drain cannot start a new group first, because";
+    match note {
+        Note::OverridesNotInEffect => {
+            "The overrides annotation takes effect at the set's next update. Apply the set again."
+                .into()
         }
-        Remedy::Annotate { when, changes, .. } => annotation_advice(*when, changes),
-        Remedy::Edit(change) => format!("{}, so that {}.", edit(*change), purpose(*change)),
-        Remedy::AddCapacity if forecast.capacity == Capacity::Yes => String::from(
-            "The free capacity is on a node that this set uses, so it would be lost with that \
-             node. Add another node, and check again.",
-        ),
-        Remedy::AddCapacity => {
-            String::from("Add nodes or quota for one more group of each role, and check again.")
+        Note::RolloutInProgress => "A rollout is in progress.".into(),
+        Note::SurgeEvictionInProgress => "lws is still replacing an evicted group.".into(),
+        Note::UnreadyGroups { ready } => {
+            format!("Only {ready} of {} groups are ready.", forecast.groups)
         }
-        Remedy::RollInPlace { overrides } => format!(
-            "To roll out without extra capacity, set maxSurge: 0 and maxUnavailable: 1. A role \
-             with only one group is then down while the new group loads the model{}",
-            if overrides.is_some() { ":" } else { "." }
+        Note::NoSurgeGroupWithoutRestarts => format!("{no_surge_group} restartPolicy is None."),
+        Note::NoSurgeGroupUnderKueue => format!("{no_surge_group} Kueue admits the groups."),
+        Note::NoSurgeGroupForSubRoles => format!("{no_surge_group} a role has sub-roles."),
+        Note::UnknownHookDuration {
+            grace_period_seconds,
+        } => format!(
+            "A preStop hook can lengthen an outage by up to the grace period of \
+             {grace_period_seconds}s."
         ),
-        Remedy::LeaveLostNodes => String::from(
-            "To let lws replace the pods on a lost node, create the set with \
-             groupIdentity: Hash, or set failurePolicy.nodeLost.forceDeleteAfterSeconds.",
-        ),
-        Remedy::SpreadGroups => String::from(
-            "All groups of a role share a node. Spread them across nodes, for example with \
-             topologySpreadConstraints.",
-        ),
-        Remedy::AddGroup => {
-            String::from("To keep serving after a crash, run a second group of each role.")
+        Note::VolumeMayBeLocal => {
+            "If a volume is tied to its node, the model is down until that node returns.".into()
         }
-        Remedy::AddPreStopHook { .. } => format!(
-            "Add a preStop hook that gives requests {SLEEP_SECONDS}s to finish; for longer \
-             requests, raise both the sleep and the grace period. Add it to your manifest too, or \
-             the next apply can remove it. {}",
-            if forecast.rolls_safely_once_annotated() {
-                "This starts a rollout, in which the old pods still stop without the hook:"
-            } else {
-                "Run this in a maintenance window, because it starts a rollout that can stop the \
-                 model or wait for capacity:"
-            }
+        Note::GroupsMayShareNode => {
+            "If the groups share a node, draining or losing that node stops all of them.".into()
+        }
+        Note::WorkersMayServe => String::from(
+            "If the workers take requests too, the policies alone make more requests fail. First \
+             read docs/reference/overrides.md#groups-in-which-every-pod-serves.",
         ),
     }
 }
 
-fn annotation_advice(when: CapacityCondition, changes: &[PolicyChange]) -> String {
-    let is_first = changes.contains(&PolicyChange::AddPolicies);
-    let mut text = String::from(match (when, is_first) {
-        (CapacityCondition::Now, true) => "Add the recommended policies for this cluster",
-        (CapacityCondition::WithCapacity, true) => "With free capacity, add these policies",
-        (CapacityCondition::WithoutCapacity, true) => "On a full cluster, add these policies",
-        (CapacityCondition::Now, false) => "Change the policies",
-        (CapacityCondition::WithCapacity, false) => "With free capacity, change the policies",
-        (CapacityCondition::WithoutCapacity, false) => "On a full cluster, change the policies",
-    });
-    if !is_first {
-        let purposes = Vec::from_iter(changes.iter().copied().map(purpose));
-        text += &format!(", so that {}", purposes.join(", and "));
-    }
-    for change in changes {
-        match *change {
-            PolicyChange::WaitForReplacement { seconds } if !is_first || seconds > WAIT_SECONDS => {
-                text += &format!(
-                    ". Set the timeout of your drains to at least {}",
-                    age(seconds)
-                );
-            }
-            PolicyChange::RollInPlace => text += ". A rollout then stops each old group first",
-            _ => {}
+/// Says why a set has no forecast, as the rest of a sentence that starts with its name.
+pub fn no_forecast(reason: NoForecast) -> &'static str {
+    match reason {
+        NoForecast::Malformed => "has no forecast, because its spec is invalid",
+        NoForecast::Child => "is part of a DisaggregatedSet, whose forecast covers it",
+        NoForecast::NoGroups => "has no forecast, because it is scaled to 0",
+        NoForecast::TooManyGroups => "has no forecast, because it has over 10,000 groups",
+        NoForecast::NotServing => {
+            "has no forecast, because it does not serve now. kubectl lws status shows why"
         }
+        NoForecast::NotOnDrainedNodes => "has no pod on the drained nodes",
     }
-    text + ". This restarts no pod:"
-}
-
-fn purpose(change: PolicyChange) -> &'static str {
-    match change {
-        PolicyChange::AddPolicies => "groups recover from hangs and lost nodes",
-        PolicyChange::LimitEvictions => "drains stop one group at a time",
-        PolicyChange::AllowEviction => "a drain can finish",
-        PolicyChange::WaitForReplacement { .. } => "a drain waits until a new group serves",
-        PolicyChange::Surge => "a rollout starts a new group first",
-        PolicyChange::RollInPlace => "a rollout can finish under Kueue",
-        PolicyChange::UpdateOneSlice => "slices are updated one at a time",
-    }
-}
-
-/// Returns the instruction for making a change directly in the spec.
-fn edit(change: PolicyChange) -> String {
-    match change {
-        PolicyChange::AddPolicies => {
-            "Set failurePolicy, disruptionPolicy and capacityPolicy".into()
-        }
-        PolicyChange::LimitEvictions | PolicyChange::AllowEviction => {
-            "In the disruptionPolicy, replace minAvailable with maxUnavailable: 1".into()
-        }
-        PolicyChange::WaitForReplacement { seconds } => format!(
-            "In each role that does not use sub-roles, Kueue or restartPolicy: None, set \
-             disruptionPolicy.waitForReplacementSeconds to {seconds}, and let drains take that long"
-        ),
-        PolicyChange::Surge => {
-            "Set maxSurge: 1 and maxUnavailable: 0 in each role and sub-role".into()
-        }
-        PolicyChange::RollInPlace => "Set maxSurge: 0 and maxUnavailable: 1".into(),
-        PolicyChange::UpdateOneSlice => "Set maxConcurrentSliceUpdates: 1".into(),
-    }
-}
-
-/// Returns the lines of the shell command that applies a remedy, if it has one.
-fn command(remedy: &Remedy, target: &str, has_overrides: bool) -> Vec<String> {
-    match remedy {
-        Remedy::Annotate { overrides, .. }
-        | Remedy::RollInPlace {
-            overrides: Some(overrides),
-        } => {
-            let keys = Vec::from_iter(overrides.lines().map(str::to_owned));
-            let flag = if has_overrides { " --overwrite" } else { "" };
-            with_items(
-                format!("kubectl annotate{flag} {target} {OVERRIDES}='{{"),
-                &keys,
-                "}'",
-            )
-        }
-        Remedy::AddPreStopHook { patch } => {
-            let operations = Vec::from_iter(patch.iter().map(Value::to_string));
-            with_items(
-                format!("kubectl patch {target} --type=json -p '["),
-                &operations,
-                "]'",
-            )
-        }
-        _ => Vec::new(),
-    }
-}
-
-/// Returns `start` followed by one line per item. The last item ends with `end`, and every other
-/// item with a comma.
-fn with_items(start: String, items: &[String], end: &str) -> Vec<String> {
-    let mut lines = vec![start];
-    for (index, item) in items.iter().enumerate() {
-        let suffix = if index + 1 == items.len() { end } else { "," };
-        lines.push(format!("  {item}{suffix}"));
-    }
-    lines
 }

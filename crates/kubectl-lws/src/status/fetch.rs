@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result};
 use jiff::Timestamp;
-use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
+use k8s_openapi::api::apps::v1::{ControllerRevision, Deployment, StatefulSet};
 use k8s_openapi::api::core::v1::{Event, Node, Pod, Service};
 use kube::api::{Api, ListParams};
 use kube::core::NamespaceResourceScope;
@@ -134,7 +134,9 @@ async fn fetch_snapshot(
     let name = object.metadata.name.clone().unwrap_or_default();
     let selector = format!("{}={name}", label::NAME);
     let pods = cluster.list::<Pod>(&selector).await?;
+    let revisions = cluster.list::<ControllerRevision>(&selector).await;
     Ok(Snapshot {
+        revisions: revisions.unwrap_or_default(),
         pods: objects::members(&object, pods),
         stateful_sets: related.stateful_sets.clone(),
         deployment: related

@@ -1,6 +1,8 @@
 //! Formats status reports as human-readable text.
 
+use jiff::Timestamp;
 use lws_api::failure::RecentFailure;
+use lws_core::model::EVICTED;
 
 use super::causes::Causes;
 use super::reason::Reason;
@@ -28,15 +30,6 @@ impl View {
         lines
             .map(|line| self.colors.paint(style, &line) + "\n")
             .collect()
-    }
-
-    /// Renders `table`, within the width unless the view is wide.
-    fn table(self, table: &Table) -> String {
-        if self.is_wide {
-            table.render(self.colors)
-        } else {
-            table.render_within(self.width, self.colors)
-        }
     }
 
     /// Returns the text of `reason`, or `None` if the same cause was already shown for another
@@ -126,9 +119,24 @@ fn tree(report: &Report, causes: &mut Causes, view: View) -> String {
     if let Some(omitted) = report.omitted_groups {
         text.push_str(&format!("... and {omitted} more groups without pods\n"));
     }
-    if !report.recent_failures.is_empty() {
-        text.push_str("\nRecent failures:\n");
-        text.push_str(&view.table(&failures(&report.recent_failures, view)));
+    for running in &report.revisions {
+        let key = revision(&running.revision, running.revision == report.revision);
+        let mut line = format!("Revision {key}");
+        if let Some(seconds) = running.age_seconds {
+            line.push_str(&format!(", created {} ago", age(seconds)));
+        }
+        // Do not wrap the line, so that an image can be copied.
+        line.push_str(&format!(": {}", running.images.join(", ")));
+        text.push_str(&view.colors.paint(Style::Plain, &line));
+        text.push('\n');
+    }
+    for (title, is_eviction) in [("Recent failures", false), ("Recent evictions", true)] {
+        let entries = report.recent_failures.iter();
+        let entries = entries.filter(|it| (it.reason == EVICTED) == is_eviction);
+        let entries: String = entries.map(|it| failure(it, report.now, view)).collect();
+        if !entries.is_empty() {
+            text.push_str(&format!("\n{title}:\n{entries}"));
+        }
     }
     text
 }
@@ -156,26 +164,30 @@ fn heading(report: &Report) -> String {
     text
 }
 
-fn failures(failures: &[RecentFailure], view: View) -> Table {
-    let mut table = Table::new(&["TIME", "POD", "CONTAINER", "NODE", "REASON", "EXIT"]);
-    for failure in failures {
-        let cells = [
-            failure.time.as_ref().map(|time| time.0.to_string()),
-            Some(failure.pod.clone()),
-            failure.container.clone(),
-            failure.node.clone(),
-            Some(failure.reason.clone()),
-            failure.exit_code.map(|code| code.to_string()),
-        ];
-        let cell = |text: Option<String>| text.as_deref().unwrap_or("-").into();
-        table.row(cells.map(cell).into());
-        if let Some(message) = &failure.message {
-            for line in wrap(message, "  ", "  ", view.width) {
-                table.text(Style::Plain, line);
-            }
-        }
+/// Renders a failure as a list item, because long pod and node names do not fit into columns.
+fn failure(failure: &RecentFailure, now: Timestamp, view: View) -> String {
+    let mut line = String::new();
+    if let Some(time) = &failure.time {
+        line = format!("{} ago: ", age(now.duration_since(time.0).as_secs()));
     }
-    table
+    line.push_str(&failure.pod);
+    if let Some(container) = &failure.container {
+        line.push_str(&format!("/{container}"));
+    }
+    if let Some(node) = &failure.node {
+        line.push_str(&format!(" on node {node}"));
+    }
+    if failure.reason != EVICTED {
+        line.push_str(&format!(": {}", failure.reason));
+    }
+    if let Some(code) = failure.exit_code {
+        line.push_str(&format!(", exit code {code}"));
+    }
+    let mut text = view.paragraph(Style::Plain, "- ", &line);
+    if let Some(message) = &failure.message {
+        text.push_str(&view.paragraph(Style::Plain, "  ", message));
+    }
+    text
 }
 
 /// Returns the tree prefix of an item's row, and that of the rows below it.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use jiff::Timestamp;
 use json_patch::Patch;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -75,9 +76,27 @@ pub struct Report {
     /// The number of desired groups that have no pods and are omitted from `groups`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub omitted_groups: Option<usize>,
-    /// The latest failures of groups, newest first.
+    /// The revisions that have pods, newest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub revisions: Vec<RunningRevision>,
+    /// The latest failures and evictions of groups, newest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub recent_failures: Vec<RecentFailure>,
+    /// The time of the report, from which the text output computes the ages of failures.
+    #[serde(skip)]
+    pub now: Timestamp,
+}
+
+/// A revision that has pods.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RunningRevision {
+    pub revision: String,
+    /// The distinct images of the pods, without those of init containers.
+    pub images: Vec<String>,
+    /// The age of the ControllerRevision, if it could be read.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub age_seconds: Option<i64>,
 }
 
 /// The status of a group.
@@ -246,7 +265,38 @@ pub fn report(snapshot: &Snapshot) -> Report {
             Some(status) => status.recent_failures.clone(),
             None => Vec::new(),
         },
+        revisions: running_revisions(snapshot),
+        now: snapshot.now,
     }
+}
+
+fn running_revisions(snapshot: &Snapshot) -> Vec<RunningRevision> {
+    let mut images: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    for pod in &snapshot.pods {
+        let revision = label_value(&pod.metadata, label::REVISION);
+        let known = images.entry(revision).or_default();
+        let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
+        for image in containers.filter_map(|container| container.image.as_ref()) {
+            if !known.contains(image) {
+                known.push(image.clone());
+            }
+        }
+    }
+    images.remove("");
+    let age_seconds = |revision: &str| {
+        let mut stored = snapshot.revisions.iter();
+        let stored = stored.find(|it| label_value(&it.metadata, label::REVISION) == revision)?;
+        let created = stored.creation_timestamp()?;
+        Some(snapshot.now.duration_since(created.0).as_secs())
+    };
+    let revisions = images.into_iter().map(|(key, images)| RunningRevision {
+        revision: key.to_owned(),
+        images,
+        age_seconds: age_seconds(key),
+    });
+    let mut revisions = Vec::from_iter(revisions);
+    revisions.sort_by_key(|it| it.age_seconds.unwrap_or(i64::MAX));
+    revisions
 }
 
 /// Returns the groups that are to be evicted and the temporary groups that replace them, by

@@ -11,7 +11,7 @@ use lws_core::status::conditions::{
     NODE_LOST, PODS_FAILING, PODS_STUCK, PROGRESSING, REPLICA_FAILURE, STALLED, UNSCHEDULABLE,
     find_true,
 };
-use lws_core::status::message::conditional_remedy;
+use lws_core::status::message::rollout_remedy;
 use lws_core::status::template_check::TEMPLATE_REJECTED;
 use serde::Serialize;
 
@@ -154,7 +154,7 @@ fn reason(
     // the rollout waits, but only the DisaggregatedSet knows whether to raise `maxSurge` or
     // `maxUnavailable`.
     if let Some(progressing) = find_true(conditions, PROGRESSING)
-        && let Some(remedy) = conditional_remedy(&progressing.message)
+        && let Some(remedy) = rollout_remedy(&progressing.message)
     {
         return Some(remedy.to_owned());
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
-use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
+use k8s_openapi::api::apps::v1::{ControllerRevision, Deployment, StatefulSet};
 use k8s_openapi::api::core::v1::{Event, Node, Pod, PodCondition, PodStatus, Service};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 use kube::ResourceExt;
@@ -22,6 +22,8 @@ pub struct Snapshot {
     pub stateful_sets: Vec<StatefulSet>,
     /// The Deployment with the LeaderWorkerSet's name, regardless of its owner.
     pub deployment: Option<Deployment>,
+    /// The ControllerRevisions of the LeaderWorkerSet. Empty if the user cannot list them.
+    pub revisions: Vec<ControllerRevision>,
     /// All Services of the namespace.
     pub services: Vec<Service>,
     /// All events of the namespace.

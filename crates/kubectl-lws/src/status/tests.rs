@@ -38,7 +38,7 @@ fn pod(name: &str, group: &str, index: &str, patch: Value) -> Pod {
     let labels = json!({label::NAME: "llm", label::GROUP_INDEX: group, label::WORKER_INDEX: index, label::REVISION: "r1"});
     let object = json!({
         "metadata": {"name": name, "uid": format!("{name}-uid"), "labels": labels, "annotations": {annotation::SIZE: "2"}, "creationTimestamp": "1970-01-01T00:00:00Z"},
-        "spec": {"nodeName": "n1", "containers": []},
+        "spec": {"nodeName": "n1", "containers": [{"name": "c", "image": "vllm:1"}]},
         "status": {"phase": "Running", "conditions": [condition("Ready", "True")]},
     });
     from_json(merged(object, patch))
@@ -73,6 +73,9 @@ fn healthy() -> Snapshot {
             stateful_set("llm-0", owner("Pod", "llm-0")),
         ],
         deployment: None,
+        revisions: vec![from_json(
+            json!({"metadata": {"labels": {label::REVISION: "r1"}, "creationTimestamp": "1970-01-01T00:00:10Z"}, "revision": 1}),
+        )],
         services: Vec::new(),
         events: Vec::new(),
         nodes: vec![from_json(
@@ -171,6 +174,7 @@ NAME            READY   STATUS    REVISION   RESTARTS   NODE
 └─ group 0      2/2     Ready     r1         0
    ├─ llm-0     yes     Running   r1         0          n1
    └─ llm-0-1   yes     Running   r1         0          n1
+Revision r1, created 90s ago: vllm:1
 ";
     assert_eq!(tree(&report, false), expected);
 }
@@ -534,7 +538,26 @@ fn shows_recent_failures_without_control_characters() {
         json!({"pod": "llm-0-1", "reason": "Completed", "exitCode": 0, "message": "a\n\u{1b}b"});
     snapshot.lws.status = from_json(json!({"recentFailures": [failure]}));
     let text = tree(&report(&snapshot), false);
-    let end = "-      llm-0-1   -           -      Completed   0\n  a  b\n";
+    let end = "Recent failures:\n- llm-0-1: Completed, exit code 0\n  a  b\n";
+    assert!(text.ends_with(end), "{text}");
+}
+
+#[test]
+fn lists_evictions_apart_from_failures() {
+    let mut snapshot = healthy();
+    let time = "1970-01-01T00:01:00Z";
+    snapshot.lws.status = from_json(json!({"recentFailures": [
+        {"time": time, "pod": "llm-0", "node": "n1", "reason": "EvictionByEvictionAPI"},
+        {"time": time, "pod": "llm-0-1", "container": "c", "node": "n2", "reason": "OOMKilled", "exitCode": 137},
+    ]}));
+    let text = tree(&report(&snapshot), false);
+    let end = "
+Recent failures:
+- 40s ago: llm-0-1/c on node n2: OOMKilled, exit code 137
+
+Recent evictions:
+- 40s ago: llm-0 on node n1
+";
     assert!(text.ends_with(end), "{text}");
 }
 
@@ -590,7 +613,10 @@ fn shows_old_revisions_and_missing_groups() {
         .collect();
     assert_eq!(indices, ["0", "1"]);
     assert!(!report.groups[0].is_updated && report.groups[1].leader.is_none());
-    assert!(tree(&report, false).contains("r0 (old)"));
+    let text = tree(&report, false);
+    let end = "Revision r1, created 90s ago: vllm:1\nRevision r0 (old): vllm:1\n";
+    assert!(text.ends_with(end), "{text}");
+    assert_eq!(text.matches("r0 (old)").count(), 2, "{text}");
 }
 
 #[test]

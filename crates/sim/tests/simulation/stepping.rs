@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use lws_core::controllers::disaggregatedset::planner::{
     Outage, ReplicaCounts, RoleState, SliceRollout,
 };
-use lws_core::forecast::{PredictedOutcome, Subject, forecast};
+use lws_core::forecast::{Cluster, PredictedOutcome, Subject, forecast};
 use lws_core::model::Kind;
 use lws_sim::stepping::ordinal::{self, InitialState, Step, limits};
 use lws_sim::stepping::slice;
@@ -107,12 +107,12 @@ fn predicted_outage(kind: Kind, old: Value, new: Value) -> [bool; 2] {
     let subject = Subject {
         kind,
         object: &new,
-        pods: &[],
         is_applied: false,
         rolls_from: Some(&old),
     };
     let is_down = |outcome: &PredictedOutcome| matches!(outcome, PredictedOutcome::Down { .. });
-    match forecast(subject, None).unwrap().outcomes.rollout {
+    let forecast = forecast(&[subject], &Cluster::default(), &[]).remove(0);
+    match forecast.unwrap().outcomes.rollout {
         PredictedOutcome::DependsOnCapacity {
             with_capacity,
             without_capacity,

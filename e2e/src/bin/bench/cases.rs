@@ -1,5 +1,6 @@
 //! The benchmark cases and their limits. `docs/reference/performance.md` defines each measurement.
 
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
@@ -14,7 +15,7 @@ use crate::lag::status_lags;
 use crate::objects::{FIRST_LWS, NAMESPACE, PodMetadata, Shape};
 use crate::recorder::{ADMIN, Recorder, Recording, is_counted};
 use crate::report::{Limit, Measurement, Unit, median, table};
-use crate::{full_cluster, isolation, node_upgrade, recovery};
+use crate::{forecast, full_cluster, isolation, node_upgrade, recovery};
 
 /// The number of workers that the `recreate` case deletes to measure the median latency.
 const DELETIONS: u32 = 11;
@@ -55,6 +56,8 @@ pub enum Case {
     ColdStart,
     /// Replace a group among 5,000 nodes, with and without another tenant's expensive templates.
     Isolation,
+    /// Run `kubectl lws forecast -A` for 500 LeaderWorkerSets among 5,000 nodes.
+    Forecast,
     /// Start groups on a full cluster, with and without capacityPolicy.
     FullCluster,
     /// Drain the nodes of all groups, with and without waitForReplacementSeconds.
@@ -80,6 +83,7 @@ impl Case {
             Self::FullCluster => (1, 4, 3),
             Self::NodeUpgrade => (1, 3, 3),
             Self::Isolation => (2, 1, 2),
+            Self::Forecast => (500, 1, 2),
             Self::VllmRecovery => (1, 1, 2),
         }
     }
@@ -107,6 +111,8 @@ pub struct Benchmark {
     pub small: bool,
     pub cluster: Options,
     pub manager: ManagerOptions,
+    /// The binary of the kubectl plugin, if a case needs it.
+    pub plugin: Option<PathBuf>,
 }
 
 /// Recordings of the same workload as plain StatefulSets, without the manager.
@@ -133,6 +139,12 @@ impl Benchmark {
             if let [case @ Case::Isolation] = cases {
                 let measurements = isolation::measure(&self.cluster, &self.manager)?;
                 results.extend(case.label(measurements, isolation::WORKLOAD));
+                continue;
+            }
+            if let [case @ Case::Forecast] = cases {
+                let (sets, nodes) = if self.small { (50, 500) } else { (500, 5_000) };
+                let measurements = forecast::measure(self, sets, nodes)?;
+                results.extend(case.label(measurements, &format!("{sets} sets, {nodes} nodes")));
                 continue;
             }
             if let [case @ Case::FullCluster] = cases {
@@ -227,9 +239,11 @@ impl Fixture {
             Case::Sets50 => self.creation(40.0)?,
             Case::Groups500 => self.creation(60.0)?,
             Case::Groups1000 => self.creation(80.0)?,
-            Case::FullCluster | Case::NodeUpgrade | Case::Isolation | Case::VllmRecovery => {
-                unreachable!("this case starts its own cluster")
-            }
+            Case::FullCluster
+            | Case::NodeUpgrade
+            | Case::Isolation
+            | Case::Forecast
+            | Case::VllmRecovery => unreachable!("this case starts its own cluster"),
             Case::SteadyState => vec![self.steady_state()?],
             Case::Recreate => vec![self.recreate()?],
             Case::Rollout => self.rollout()?,

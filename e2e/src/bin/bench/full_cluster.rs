@@ -18,7 +18,7 @@ const NODES: usize = 6;
 pub const GROUP_SIZE: usize = 3;
 const GROUPS_THAT_FIT: usize = NODES / GROUP_SIZE;
 /// Each pod of a group needs all GPUs of a node.
-const GPUS_PER_NODE: usize = 8;
+pub const GPUS_PER_NODE: usize = 8;
 
 const START_PERIOD: Duration = Duration::from_secs(30);
 pub const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);

@@ -23,18 +23,9 @@ const TENANT: &str = "tenant";
 
 /// Replaces a group several times, without and then with the tenant's sets.
 pub fn measure(cluster: &Options, manager: &ManagerOptions) -> Result<Vec<Measurement>> {
-    // The idle nodes send no heartbeats, which would keep a small machine busy.
-    let grace_period = vec!["--node-monitor-grace-period=1h".to_owned()];
-    let options = Options {
-        flags: [(Component::ControllerManager, grace_period)].into(),
-        ..cluster.clone()
-    };
-    let env = TestEnv::temporary(&options, Certificates::Files, manager.clone())?;
+    let env = start_cluster(cluster, manager)?;
     cluster.progress.report("isolation: nodes");
-    for nodes in Vec::from_iter((0..NODES).map(idle_node)).chunks(500) {
-        cluster.interrupt.check()?;
-        env.target().create(nodes)?;
-    }
+    create_idle_nodes(&env, NODES)?;
     // Kubernetes untaints new nodes in order, so this also waits for the idle ones.
     let victim = Pool::create(&env, VICTIM, 1)?;
     let tenant = Pool::create(&env, TENANT, 1)?;
@@ -62,6 +53,26 @@ pub fn measure(cluster: &Options, manager: &ManagerOptions) -> Result<Vec<Measur
             .baseline(baseline)
             .limit(Limit::AtMost(baseline + baseline.max(1.0))),
     ])
+}
+
+/// Starts a cluster in which idle nodes stay ready. Does not start the manager.
+pub fn start_cluster(cluster: &Options, manager: &ManagerOptions) -> Result<TestEnv> {
+    // The idle nodes send no heartbeats, which would keep a small machine busy.
+    let grace_period = vec!["--node-monitor-grace-period=1h".to_owned()];
+    let options = Options {
+        flags: [(Component::ControllerManager, grace_period)].into(),
+        ..cluster.clone()
+    };
+    TestEnv::temporary(&options, Certificates::Files, manager.clone())
+}
+
+/// Creates `count` [idle nodes](idle_node).
+pub fn create_idle_nodes(env: &TestEnv, count: usize) -> Result<()> {
+    for nodes in Vec::from_iter((0..count).map(idle_node)).chunks(500) {
+        env.cluster().interrupt().check()?;
+        env.target().create(nodes)?;
+    }
+    Ok(())
 }
 
 /// Returns the median time from the deletion of a worker until a new group serves.

@@ -3,6 +3,7 @@
 //! `docs/reference/performance.md` defines the measurements.
 
 mod cases;
+mod forecast;
 mod full_cluster;
 mod isolation;
 mod lag;
@@ -56,6 +57,9 @@ struct Arguments {
     /// Pass this argument to the manager. Can be repeated.
     #[arg(long, value_name = "ARG", default_value = "--zap-log-level=2")]
     manager_arg: Vec<String>,
+    /// Measure this binary of the kubectl plugin instead of a release build.
+    #[arg(long, value_name = "PATH")]
+    plugin: Option<PathBuf>,
     /// Also write the results to a file, with request counts by verb and resource.
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
@@ -63,7 +67,7 @@ struct Arguments {
     #[arg(long, value_name = "FILE", requires = "cases")]
     chart: Option<PathBuf>,
     /// Update the table in docs/reference/performance.md.
-    #[arg(long, conflicts_with_all = ["cases", "small", "manager"])]
+    #[arg(long, conflicts_with_all = ["cases", "small", "manager", "plugin"])]
     write_docs: bool,
 }
 
@@ -113,7 +117,18 @@ fn configure(arguments: &Arguments) -> Result<Benchmark> {
         Some(path) => path.canonicalize().context("invalid --manager")?,
         None => ReleaseBuild::host()?.build_manager()?,
     };
+    let needs_plugin = arguments.cases.is_empty() || arguments.cases.contains(&Case::Forecast);
+    let plugin = match &arguments.plugin {
+        Some(path) => Some(path.canonicalize().context("invalid --plugin")?),
+        // The release build of the manager also builds the plugin.
+        None if needs_plugin => {
+            let manager = ReleaseBuild::host()?.build_manager()?;
+            Some(manager.with_file_name("kubectl-lws"))
+        }
+        None => None,
+    };
     Ok(Benchmark {
+        plugin,
         cases: match arguments.cases.as_slice() {
             [] => Case::value_variants()
                 .iter()

@@ -75,8 +75,9 @@ fn check_last_step(output: &str) -> Result<()> {
     let mut rest = output;
     for expected in [
         "== 6.",
+        "$ kubectl lws forecast single",
         "Node drain   Down",
-        "Free capacity for one more group of each role: yes",
+        "Free capacity for one more group: yes",
         "$ kubectl annotate lws/single",
         "Node drain   Keeps serving",
         "$ kubectl drain",
@@ -173,7 +174,7 @@ fn readme_shows_the_output_of_the_guide() {
 }
 
 #[test]
-fn guide_pastes_the_commands_that_status_prints() {
+fn guide_pastes_the_commands_that_the_forecast_prints() {
     let steps = texts(GUIDE, "sh walk");
     for start in ["kubectl annotate", "kubectl patch"] {
         let step = steps.iter().find(|it| it.starts_with(start)).expect(start);

@@ -1,4 +1,4 @@
-//! Runs the minimal example with nothing but the commands that `kubectl lws status` prints for it.
+//! Runs the minimal example with nothing but the commands that `kubectl lws forecast` prints.
 
 use std::process::Command;
 use std::thread;
@@ -14,11 +14,11 @@ const SET: Set = Set {
     name: "vllm",
     serving_pods: 1,
 };
-/// The indentation of the commands in the output of `status`. Its advice has less.
+/// The indentation of the commands in the output of `forecast`. Its advice has less.
 const COMMAND_INDENT: &str = "      ";
 
 #[tokio::test]
-async fn requests_fail_only_until_the_commands_of_status_take_effect() -> Result<()> {
+async fn requests_fail_only_until_the_printed_commands_take_effect() -> Result<()> {
     with_vllm(|vllm| {
         vllm.env().target().apply(&vllm.example("gpu.yaml", 2)?)?;
         SET.wait_for_groups(vllm, 2, 0, &[])?;
@@ -57,24 +57,24 @@ async fn requests_fail_only_until_the_commands_of_status_take_effect() -> Result
     .await
 }
 
-/// Waits until `status` has remedies, and returns the lines of their commands.
+/// Waits until the forecast has remedies, and returns the lines of their commands.
 fn printed_commands(vllm: &Vllm) -> Result<String> {
-    let mut status = String::new();
-    vllm.wait_until("status has a forecast", || {
+    let mut forecast = String::new();
+    vllm.wait_until("the set has a forecast", || {
         thread::sleep(POLL_INTERVAL);
-        status = stdout_of(plugin_command(vllm.env().target())?.args(["status", SET.name]))?;
-        Ok(status.contains("If this happened now"))
+        forecast = stdout_of(plugin_command(vllm.env().target())?.args(["forecast", SET.name]))?;
+        Ok(forecast.contains("If this happened now"))
     })?;
-    println!("{status}");
-    // If the free capacity is unknown, `status` prints two annotations and leaves the choice to the
-    // user.
+    println!("{forecast}");
+    // If the free capacity is unknown, the forecast has two annotations and leaves the choice to
+    // the user.
     ensure!(
-        status.contains("yes (estimated)"),
-        "status finds no free capacity, although the pods request no resources"
+        forecast.contains("yes (estimated)"),
+        "the forecast finds no free capacity, although the pods request no resources"
     );
-    let (_, remedies) = status
+    let (_, remedies) = forecast
         .split_once("To improve this")
-        .context("status has no remedies")?;
+        .context("the forecast has no remedies")?;
     let commands = remedies.lines().filter(|it| it.starts_with(COMMAND_INDENT));
     Ok(Vec::from_iter(commands).join("\n"))
 }

@@ -25,7 +25,7 @@ pub use self::state::{ChildSummary, Slice, SliceStop};
 use super::planner::{SliceRollout, needed_max_unavailable};
 use super::targets::ScalingUnit;
 use crate::plan::batch::truncate_messages;
-use crate::status::message::max_unavailable_advice;
+use crate::status::message::{RAISE_LIMITS_REMEDY, SPLIT_CAPACITY_REMEDY, max_unavailable_advice};
 
 /// Lists the LeaderWorkerSets of the current revision that the slice lacks, in spec order.
 pub fn missing_children(slice: &Slice) -> Vec<MissingChild> {
@@ -96,17 +96,14 @@ pub fn remedy(slice: &Slice, is_capacity_split: bool) -> Option<String> {
     if is_capacity_split && rollout.old_revision_serves() {
         // The undo is needed because lowering `maxConcurrentSliceUpdates` does not stop slices that
         // are already updating.
-        let remedy = "If the slices wait for each other because they have split the free capacity, \
-            add capacity, or undo the rollout and repeat it with maxConcurrentSliceUpdates: 1";
-        return Some(remedy.to_owned());
+        return Some(SPLIT_CAPACITY_REMEDY.to_owned());
     }
     truncate_messages(&mut changes);
     if slice.stop == Some(SliceStop::AwaitingTarget) {
         changes.push("progressDeadlineSeconds".to_owned());
     }
     Some(format!(
-        "If the new groups need the capacity or the volumes of the old ones, raise {}, which can \
-         interrupt serving",
+        "{RAISE_LIMITS_REMEDY} {}, which can interrupt serving",
         changes.join(" and ")
     ))
 }

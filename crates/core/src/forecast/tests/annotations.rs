@@ -4,7 +4,7 @@ use lws_api::names::annotation;
 
 use super::*;
 use crate::admission::set::{mutate, validate};
-use crate::forecast::PolicyChange;
+use crate::forecast::{Controller, Note, PolicyChange};
 use crate::model::Capabilities;
 use crate::resources::revision::revision_data;
 use crate::revision::ds_hash;
@@ -13,7 +13,7 @@ const NO_RESTARTS: &str = "leaderWorkerTemplate: {restartPolicy: None}";
 
 impl Fixture {
     /// Lists the values of the annotation in the remedies.
-    fn annotations(&self) -> Vec<String> {
+    pub(super) fn annotations(&self) -> Vec<String> {
         let remedies = self.forecast().remedies.into_iter();
         remedies
             .filter_map(|remedy| Some(json!(remedy)["overrides"].as_str()?.to_owned()))
@@ -22,7 +22,7 @@ impl Fixture {
 
     /// Sends an update with this annotation through admission, and returns the result and the
     /// warnings.
-    fn admit(&self, overrides: &str) -> (Value, Vec<String>) {
+    pub(super) fn admit(&self, overrides: &str) -> (Value, Vec<String>) {
         let annotations = json!({"metadata": {"annotations": {annotation::OVERRIDES: overrides}}});
         let (new, old) = (merged(self.object.clone(), annotations), Some(&self.object));
         let mutated = mutate(self.kind, &new, old, "kubectl").unwrap();
@@ -34,7 +34,7 @@ impl Fixture {
     }
 
     /// Stores the set as if it had been created with this annotation, if any.
-    fn stored(mut self, overrides: Option<&str>) -> Self {
+    pub(super) fn stored(mut self, overrides: Option<&str>) -> Self {
         if let Some(overrides) = overrides {
             self.object["metadata"]["annotations"] = json!({annotation::OVERRIDES: overrides});
         }
@@ -45,14 +45,14 @@ impl Fixture {
         self
     }
 
-    fn loading_for(mut self, seconds: i64) -> Self {
+    pub(super) fn loading_for(mut self, seconds: i64) -> Self {
         for pod in &mut self.cluster.pods {
             pod["status"]["conditions"][1]["lastTransitionTime"] = json!(at(seconds).to_string());
         }
         self
     }
 
-    fn patched(mut self, fields: &str) -> Self {
+    pub(super) fn patched(mut self, fields: &str) -> Self {
         self.object = merged(self.object, yaml(fields));
         self
     }
@@ -119,7 +119,7 @@ fn sets() -> Vec<Fixture> {
 #[test]
 fn every_annotation_is_admitted_without_a_warning_and_restarts_no_pod() {
     let mut checked = 0;
-    for (free, load) in [(0, LOAD), (4, LOAD), (12, LOAD), (12, 4000)] {
+    for (free, load) in [(0, LOAD), (4, LOAD), (12, LOAD), (12, 3400)] {
         for fixture in sets() {
             let mut fixture = fixture.stored(None).with_nodes(free, "").loading_for(load);
             for quotas in [Some(Vec::new()), None] {
@@ -211,4 +211,36 @@ fn wait_that_one_role_cannot_use_is_advised_for_the_others() {
     assert!(!fixture.annotations().concat().contains("waitFor"));
     let edit = Remedy::Edit(PolicyChange::WaitForReplacement { seconds: 720 });
     assert!(fixture.forecast().remedies.contains(&edit));
+}
+
+#[test]
+fn advice_ends_if_the_capacity_is_unknown() {
+    for fixture in sets() {
+        let mut fixture = fixture.stored(None);
+        fixture.cluster.nodes = None;
+        if let Some(first) = fixture.annotations().first() {
+            fixture.object = fixture.admit(first).0;
+        }
+        assert_eq!(fixture.annotations(), [""; 0], "{}", fixture.object);
+        assert!(!fixture.remedies().contains(&"addCapacity".to_owned()));
+    }
+}
+
+#[test]
+fn annotation_that_upstream_ignores_is_not_advised_again() {
+    let mut fixture = Fixture::lws("").with_nodes(2, "");
+    fixture.cluster.controller = Controller::Upstream;
+    assert_eq!(fixture.annotations(), [OVERRIDES_WITH_CAPACITY]);
+
+    fixture.object["metadata"]["annotations"] =
+        json!({annotation::OVERRIDES: OVERRIDES_WITH_CAPACITY});
+    let found = fixture.forecast();
+    assert_eq!(
+        [found.outcomes.drain, found.with_policies.drain],
+        [down(LOAD), Serves]
+    );
+    assert!(fixture.annotations().is_empty());
+
+    fixture.cluster.controller = Controller::Lws;
+    assert_eq!(fixture.forecast().notes, [Note::OverridesNotInEffect]);
 }

@@ -16,7 +16,7 @@ pub(crate) const TERMINATION_TARGET: &str = "TerminationTarget";
 pub(crate) const KUEUE_TIMEOUT: &str = "WorkloadEvictedDueToPodsReadyTimeout";
 
 /// The reason of the `DisruptionTarget` condition that the Eviction API sets.
-pub(crate) const EVICTED: &str = "EvictionByEvictionAPI";
+pub const EVICTED: &str = "EvictionByEvictionAPI";
 
 /// Returns whether `reason` means a *voluntary* disruption: an eviction or preemption by Kubernetes
 /// or Kueue, which the pod did not cause.

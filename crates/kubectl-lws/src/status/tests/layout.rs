@@ -69,6 +69,9 @@ fn long_names_of_pods_and_nodes_stay_whole_in_a_pipe() {
         }
         let text = tree(&report, false);
         let (_, failures) = text.split_once("Recent failures").unwrap();
+        assert!(failures.contains(&name), "{text}");
+        let is_aligned = |line: &str| !line.starts_with("   ");
+        assert!(failures.lines().all(is_aligned), "{text}");
         let longest = failures.lines().map(|line| line.chars().count()).max();
         assert!(longest <= Some(DEFAULT_WIDTH), "{text}");
     }
@@ -112,8 +115,9 @@ fn cause_that_a_stalled_ds_quotes_from_its_child_is_shown_once() {
 
 #[test]
 fn ds_shows_the_remedy_of_a_rollout_that_its_limits_hold() {
-    let message = "LeaderWorkerSet llm: 1 group(s) cannot be scheduled. If the new groups need \
-                   the capacity, raise maxUnavailable";
+    let expected = "If the new groups need the capacity or the volumes of the old ones, raise \
+                    maxUnavailable of decode to 1, which can interrupt serving";
+    let message = format!("LeaderWorkerSet llm: 1 group(s) cannot be scheduled. {expected}");
     let progressing = merged(
         condition("Progressing", "True"),
         json!({"message": message}),
@@ -121,7 +125,6 @@ fn ds_shows_the_remedy_of_a_rollout_that_its_limits_hold() {
     let status = json!({"conditions": [progressing]});
     let ds = from_json(json!({"metadata": {"name": "pd"}, "spec": {}, "status": status}));
     let roles = DsReport::new(&ds, &[], Vec::new(), healthy().now);
-    let expected = "If the new groups need the capacity, raise maxUnavailable";
     assert_eq!(roles.reason.as_deref(), Some(expected));
 }
 

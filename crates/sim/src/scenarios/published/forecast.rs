@@ -1,16 +1,19 @@
-//! Checks that the forecast of `kubectl lws status` comes true for the published manifests.
+//! Checks that the forecast of `kubectl lws forecast` comes true for the published manifests.
 //!
 //! Each cell plays one event. The forecast is made from the objects as they were before it.
 
 use jiff::SignedDuration;
+use lws_api::names::annotation::OVERRIDES;
+use lws_core::admission::set::mutate;
 use lws_core::forecast::{
-    self, Capacity, Cluster, Forecast, PredictedOutcome as Predicted, Subject,
+    self, Capacity, Cluster, Forecast, PredictedOutcome as Predicted, Remedy, Subject,
 };
 
 use super::{DEFAULT, MARGIN_SECONDS, OBSERVED_LOADS, recommended_overrides, set, table};
 use crate::level::Level;
-use crate::scenarios::experiment::{Experiment, HANDOVER_SECONDS, Incident, Outcome, Placement};
+use crate::scenarios::experiment::{Experiment, Incident, Outcome, Placement};
 use crate::scenarios::prelude::*;
+use crate::world::simulate;
 
 /// The seconds before the event.
 const DELAY: u64 = 60;
@@ -24,9 +27,14 @@ const EVENTS: [Incident; 4] = [
 ];
 /// Each event, with and without free capacity, and with no annotation or one of the two.
 const CELLS_PER_SHAPE: usize = EVENTS.len() * 2 * 3;
+/// Each event, with and without free capacity, which the forecast can or cannot estimate.
+const ADVISED_CELLS_PER_SHAPE: usize = EVENTS.len() * 2 * 2;
+/// The `preStop` sleep that the forecast advises.
+const SLEEP: u64 = forecast::SLEEP_SECONDS as u64;
 
 pub fn scenarios() -> Vec<Scenario> {
     let cells = (shapes().len() * CELLS_PER_SHAPE) as u64;
+    let advised_cells = (shapes().len() * ADVISED_CELLS_PER_SHAPE) as u64;
     let sampled = match Level::current() {
         Level::Quick => 1,
         Level::Sparse => CELLS_PER_SHAPE as u64,
@@ -40,6 +48,11 @@ pub fn scenarios() -> Vec<Scenario> {
     vec![
         scenario("forecast_of_a_short_load", [sampled, cells], 120),
         scenario("forecast_of_a_long_load", [0, cells], WAIT + 120),
+        Scenario::seeded(
+            "forecast_after_its_remedies",
+            [sampled * 2 / 3, advised_cells],
+            move |seed| advised_case((seed % advised_cells) as usize).seed(seed),
+        ),
     ]
 }
 
@@ -55,14 +68,11 @@ fn shapes() -> Vec<(i64, Experiment)> {
     shapes
 }
 
-fn case(cell: usize, load_seconds: u64) -> Case {
-    let (slices_with_capacity, shape) = shapes().swap_remove(cell / CELLS_PER_SHAPE);
-    let event = EVENTS[cell % EVENTS.len()].clone();
-    let variant = cell % CELLS_PER_SHAPE / EVENTS.len();
-    let (has_capacity, annotation) = (variant.is_multiple_of(2), variant / 2);
+/// Returns a set of the shape at `index` that does not have any policy, and that gets one `event`.
+fn experiment(index: usize, has_capacity: bool, event: Incident, load_seconds: u64) -> Experiment {
+    let (slices_with_capacity, shape) = shapes().swap_remove(index);
     let one_of_each: i64 = shape.per_role.iter().map(|(size, _)| size).sum();
-    let experiment = Experiment {
-        overrides: annotation.checked_sub(1).map(recommended_overrides),
+    Experiment {
         load_seconds,
         warm_load_seconds: load_seconds,
         free_pods: if has_capacity {
@@ -75,29 +85,100 @@ fn case(cell: usize, load_seconds: u64) -> Case {
             Incident::Rollout(_) => OBSERVED_LOADS * load_seconds,
             _ => 2 * (WAIT + load_seconds),
         },
-        events: vec![(DELAY, event.clone())],
+        events: vec![(DELAY, event)],
         ..shape
+    }
+}
+
+fn case(cell: usize, load_seconds: u64) -> Case {
+    let event = EVENTS[cell % EVENTS.len()].clone();
+    let variant = cell % CELLS_PER_SHAPE / EVENTS.len();
+    let (has_capacity, annotation) = (variant.is_multiple_of(2), variant / 2);
+    let experiment = Experiment {
+        overrides: annotation.checked_sub(1).map(recommended_overrides),
+        ..experiment(cell / CELLS_PER_SHAPE, has_capacity, event, load_seconds)
     };
     experiment.with_policies().check(move |world: &World| {
-        let forecast = forecast_before_event(world, &experiment).ok_or("there is no forecast")?;
-        let (predicted, margin) = match event {
-            Incident::Drain(..) => (&forecast.outcomes.drain, MARGIN_SECONDS),
-            Incident::Rollout(_) => (&forecast.outcomes.rollout, MARGIN_SECONDS),
-            Incident::Crash(..) => (&forecast.outcomes.crash, MARGIN_SECONDS),
-            // The forecast leaves out the time in which the loss is noticed.
-            _ => (&forecast.outcomes.lost_node, HANDOVER_SECONDS),
-        };
-        let actual = Outcome::of(world, &experiment);
-        let holds = (forecast.capacity == Capacity::Yes) == has_capacity
-            && forecast
-                .load_seconds
-                .is_some_and(|it| is_near(it, load_seconds, MARGIN_SECONDS))
-            && comes_true(predicted, &actual, margin);
+        let forecast = Observed::before_event(world, &experiment).forecast();
+        let is_load_near = |seconds| is_near(seconds, load_seconds, MARGIN_SECONDS);
         ensure(
-            holds,
-            format!("{predicted:?} of {forecast:?} differs from {actual:?} in {experiment:?}"),
-        )
+            (forecast.capacity == Capacity::Yes) == has_capacity
+                && forecast.load_seconds.is_some_and(is_load_near),
+            format!("{forecast:?} is wrong for {experiment:?}"),
+        )?;
+        check(&forecast, world, &experiment)
     })
+}
+
+/// Applies the commands that the forecast prints until it prints none, and then plays the event.
+fn advised_case(cell: usize) -> Case {
+    let event = EVENTS[cell % EVENTS.len()].clone();
+    let variant = cell % ADVISED_CELLS_PER_SHAPE / EVENTS.len();
+    let (has_capacity, is_known) = (variant.is_multiple_of(2), variant < 2);
+    let is_planned = matches!(event, Incident::Drain(..) | Incident::Rollout(_));
+    let published = experiment(cell / ADVISED_CELLS_PER_SHAPE, has_capacity, event, 120);
+    let (world, _) = simulate(&published.with_policies().setup);
+    let mut observed = Observed::before_event(&world, &published);
+    if !is_known {
+        observed.cluster.nodes = None;
+    }
+    let first = observed.forecast();
+    let rounds = (0..3).take_while(|_| observed.apply_remedies()).count();
+    let last = observed.forecast();
+
+    let overrides = observed.object["metadata"]["annotations"][OVERRIDES].as_str();
+    let experiment = Experiment {
+        overrides: overrides.map(str::to_owned),
+        // After a failure, `crashGracePeriodSeconds` ends the sleep, which the simulator's kubelet
+        // does not model.
+        termination_seconds: if is_planned {
+            SLEEP
+        } else {
+            published.termination_seconds
+        },
+        ..published
+    };
+    experiment.with_policies().check(move |world: &World| {
+        ensure(rounds <= 2, format!("the advice does not end: {last:?}"))?;
+        // The advice warns that the hook lengthens an outage, and that a rollout waits if unknown
+        // capacity turns out to be missing. So compare the other outcomes, without their times.
+        let (before, after) = (
+            predicted(&first, &experiment),
+            predicted(&last, &experiment),
+        );
+        let is_warned = !is_known && *after == Predicted::WaitsForCapacity;
+        let is_worse = match (before, after) {
+            (Predicted::Down { .. }, Predicted::Down { .. }) => false,
+            _ => after > before,
+        };
+        ensure(
+            !is_worse || is_warned,
+            format!("{before:?} became {after:?} in {experiment:?}"),
+        )?;
+        check(&last, world, &experiment)
+    })
+}
+
+/// Returns what a forecast predicts for the event of an experiment, given its real capacity.
+fn predicted<'a>(forecast: &'a Forecast, experiment: &Experiment) -> &'a Predicted {
+    let outcome = match experiment.incidents().next() {
+        Some(Incident::Drain(..)) => &forecast.outcomes.drain,
+        Some(Incident::Rollout(_)) => &forecast.outcomes.rollout,
+        Some(Incident::Crash(..)) => &forecast.outcomes.crash,
+        _ => &forecast.outcomes.lost_node,
+    };
+    outcome.given(experiment.free_pods > 0)
+}
+
+fn check(forecast: &Forecast, world: &World, experiment: &Experiment) -> Result<(), String> {
+    let (predicted, actual) = (
+        predicted(forecast, experiment),
+        Outcome::of(world, experiment),
+    );
+    ensure(
+        comes_true(predicted, &actual, MARGIN_SECONDS),
+        format!("{predicted:?} of {forecast:?} differs from {actual:?} in {experiment:?}"),
+    )
 }
 
 fn comes_true(predicted: &Predicted, actual: &Outcome, margin: u64) -> bool {
@@ -128,41 +209,96 @@ fn is_near(predicted: i64, actual: u64, margin: u64) -> bool {
     predicted.abs_diff(actual as i64) <= margin
 }
 
-/// Makes the forecast, with the two things that the simulator only implies: each pod has a
-/// readiness probe, and a node has a GPU for each pod that it can hold.
-fn forecast_before_event(world: &World, experiment: &Experiment) -> Option<Forecast> {
-    let time =
-        world.store.now() - SignedDuration::from_secs((experiment.seconds() - DELAY / 2) as i64);
-    let version = world.store.log().iter().rfind(|it| it.at <= time)?.version;
-    let list = |kind: Kind| {
-        let objects = world.store.list_at(kind, version).into_values();
-        Vec::from_iter(objects.map(|it| Value::clone(&it)))
-    };
-    let (mut nodes, mut pods) = (list(Kind::Node), list(Kind::Pod));
-    for node in &mut nodes {
-        let allocatable = &mut node["status"]["allocatable"];
-        allocatable["example.com/gpu"] = allocatable["pods"].clone();
+/// The objects from which a forecast is made.
+struct Observed {
+    kind: lws_core::model::Kind,
+    object: Value,
+    cluster: Cluster,
+}
+
+impl Observed {
+    /// Reads the objects, and adds the two things that the simulator only implies: each pod has a
+    /// readiness probe, and a node has a GPU for each pod that it can hold.
+    fn before_event(world: &World, experiment: &Experiment) -> Self {
+        let since = SignedDuration::from_secs((experiment.seconds() - DELAY / 2) as i64);
+        let time = world.store.now() - since;
+        let version = world
+            .store
+            .log()
+            .iter()
+            .rfind(|it| it.at <= time)
+            .unwrap()
+            .version;
+        let list = |kind: Kind| {
+            let objects = world.store.list_at(kind, version).into_values();
+            Vec::from_iter(objects.map(|it| Value::clone(&it)))
+        };
+        let (mut nodes, mut pods) = (list(Kind::Node), list(Kind::Pod));
+        for node in &mut nodes {
+            let allocatable = &mut node["status"]["allocatable"];
+            allocatable["example.com/gpu"] = allocatable["pods"].clone();
+        }
+        for pod in &mut pods {
+            pod["spec"]["containers"][0]["readinessProbe"] = json!({});
+        }
+        Self {
+            kind: if experiment.replicas.len() > 1 {
+                lws_core::model::Kind::DisaggregatedSet
+            } else {
+                lws_core::model::Kind::LeaderWorkerSet
+            },
+            object: list(experiment.key().kind).pop().unwrap(),
+            cluster: Cluster {
+                nodes: Some(nodes),
+                pods,
+                quotas: Some(Vec::new()),
+                ..Cluster::default()
+            },
+        }
     }
-    for pod in &mut pods {
-        pod["spec"]["containers"][0]["readinessProbe"] = json!({});
+
+    fn forecast(&self) -> Forecast {
+        let subject = Subject {
+            kind: self.kind,
+            object: &self.object,
+            is_applied: true,
+            rolls_from: None,
+        };
+        forecast::forecast(&[subject], &self.cluster, &[])
+            .remove(0)
+            .unwrap()
     }
-    let object = list(experiment.key().kind).pop()?;
-    let subject = Subject {
-        kind: if experiment.replicas.len() > 1 {
-            lws_core::model::Kind::DisaggregatedSet
-        } else {
-            lws_core::model::Kind::LeaderWorkerSet
-        },
-        object: &object,
-        pods: &pods,
-        is_applied: true,
-        rolls_from: None,
-    };
-    let cluster = Cluster {
-        nodes,
-        pods: pods.clone(),
-        quotas: Some(Vec::new()),
-        ..Cluster::default()
-    };
-    forecast::forecast(subject, Some(&cluster))
+
+    /// Applies the first annotation and the hook, if the forecast has them. Returns whether it has
+    /// any command, including an alternative.
+    fn apply_remedies(&mut self) -> bool {
+        let remedies = self.forecast().remedies;
+        if let Some(overrides) = remedies.iter().find_map(Remedy::overrides) {
+            let mut new = self.object.clone();
+            new["metadata"]["annotations"][OVERRIDES] = json!(overrides);
+            self.object = mutate(self.kind, &new, Some(&self.object), "kubectl")
+                .unwrap()
+                .object;
+        }
+        if remedies
+            .iter()
+            .any(|it| matches!(it, Remedy::AddPreStopHook { .. }))
+        {
+            // The shapes have no leader template, so the hook reaches all pods.
+            for pod in &mut self.cluster.pods {
+                let hook = json!({"preStop": {"sleep": {"seconds": SLEEP}}});
+                pod["spec"]["containers"][0]["lifecycle"] = hook;
+                pod["spec"]["terminationGracePeriodSeconds"] = json!(SLEEP + 10);
+            }
+        }
+        let has_command = |remedy: &Remedy| {
+            matches!(
+                remedy,
+                Remedy::Annotate { .. }
+                    | Remedy::AddPreStopHook { .. }
+                    | Remedy::RollInPlace { overrides: Some(_) }
+            )
+        };
+        remedies.iter().any(has_command)
+    }
 }

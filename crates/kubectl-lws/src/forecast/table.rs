@@ -1,0 +1,159 @@
+//! Formats the forecasts of several sets, with one row per set.
+
+use lws_core::forecast::{Forecast, NoForecast, PredictedOutcome};
+
+use super::render::{self, Page};
+use super::{Entry, Manager, Prediction, Report};
+use crate::cluster::Kind;
+use crate::output::{Cell, Colors, Table, age};
+
+/// Formats the four outcomes of each set.
+pub fn list(report: &Report, with_namespace: bool, width: usize, colors: Colors) -> String {
+    if report.sets.is_empty() {
+        return "No LeaderWorkerSets or DisaggregatedSets found.\n".to_owned();
+    }
+    let heading = [
+        "NAMESPACE",
+        "NAME",
+        "GROUPS",
+        "LOAD",
+        "NODE DRAIN",
+        "ROLLOUT",
+        "CRASH",
+        "LOST NODE",
+    ];
+    let skipped = usize::from(!with_namespace);
+    let mut table = Table::new(&Vec::from_iter(heading.into_iter().skip(skipped)));
+    let mut depends_on_capacity = false;
+    for entry in &report.sets {
+        let mut row: Vec<Cell> = vec![entry.namespace.as_str().into(), name(entry).into()];
+        match &entry.prediction {
+            Prediction::Forecast(forecast) => {
+                row.push(forecast.groups.to_string().into());
+                row.push(
+                    forecast
+                        .load_seconds
+                        .map_or("unknown".to_owned(), age)
+                        .into(),
+                );
+                for (_, now, with_policies) in render::events(forecast) {
+                    let text = with_arrow(brief(now), now, with_policies, report.manager);
+                    depends_on_capacity |= text.contains(" / ");
+                    row.push(Cell::styled(render::style(now), text));
+                }
+            }
+            Prediction::NoForecast(reason) => {
+                row.extend(["-".into(), "-".into(), brief_reason(*reason).into()]);
+            }
+        }
+        table.row(row.split_off(skipped));
+    }
+    let mut page = Page::new(report.manager, width, colors);
+    page.text += &table.render(colors);
+    if depends_on_capacity {
+        page.line(
+            "A / B is the result with / without free capacity, which could not be estimated.",
+        );
+    }
+    page.line("For the details and the remedies, run kubectl lws forecast NAME.");
+    page.text
+}
+
+/// Formats the outcome of draining `nodes`. The report has only the sets on those nodes.
+pub fn drain(report: &Report, nodes: &[String], width: usize, colors: Colors) -> String {
+    let mut page = Page::new(report.manager, width, colors);
+    if report.sets.is_empty() {
+        page.line(&format!("No set has a pod on {}.", nodes.join(" or ")));
+        return page.text;
+    }
+    page.line(&format!("If you drained {} now:", nodes.join(" and ")));
+    let mut table = Table::new(&["NAMESPACE", "NAME", "RESULT"]);
+    for entry in &report.sets {
+        let result = match &entry.prediction {
+            Prediction::Forecast(forecast) => drain_result(forecast, report.manager),
+            Prediction::NoForecast(reason) => brief_reason(*reason).into(),
+        };
+        table.row(vec![
+            entry.namespace.as_str().into(),
+            name(entry).into(),
+            result,
+        ]);
+    }
+    page.text += &table.render(colors);
+    page.line("For the details and the remedies, run kubectl lws forecast NAME.");
+    page.text
+}
+
+fn drain_result(forecast: &Forecast, manager: Manager) -> Cell {
+    let (now, with_policies) = (&forecast.outcomes.drain, &forecast.with_policies.drain);
+    let text = with_arrow(render::describe(now), now, with_policies, manager);
+    Cell::styled(render::style(now), text)
+}
+
+fn name(entry: &Entry) -> String {
+    match entry.kind {
+        Kind::LeaderWorkerSet => entry.name.clone(),
+        Kind::DisaggregatedSet => format!("dset/{}", entry.name),
+    }
+}
+
+/// Under upstream, appends the outcome with lws to `text` if it differs from the outcome `now`.
+pub fn with_arrow(
+    text: String,
+    now: &PredictedOutcome,
+    with_policies: &PredictedOutcome,
+    manager: Manager,
+) -> String {
+    if manager == Manager::Upstream && brief(now) != brief(with_policies) {
+        format!("{text} -> {}", brief(with_policies))
+    } else {
+        text
+    }
+}
+
+/// Describes an outcome in a few words.
+fn brief(outcome: &PredictedOutcome) -> String {
+    let text = match outcome {
+        PredictedOutcome::Serves => "Serves",
+        PredictedOutcome::ServesIfLoadedInTime { wait_seconds } => {
+            return format!("Serves if loaded in {}", age(*wait_seconds));
+        }
+        PredictedOutcome::Degraded | PredictedOutcome::Unprotected => "Degraded",
+        PredictedOutcome::Paused => "Paused",
+        PredictedOutcome::WaitsForCapacity
+        | PredictedOutcome::WaitsForGroups
+        | PredictedOutcome::WaitsForManager => "Waits",
+        PredictedOutcome::MayStall => "May stall",
+        PredictedOutcome::Blocked => "Blocked",
+        PredictedOutcome::Unprobed
+        | PredictedOutcome::MayShareNode
+        | PredictedOutcome::MayBeDown
+        | PredictedOutcome::MayLoseCapacity => "Can be down",
+        PredictedOutcome::LoadsTooLong { seconds, .. }
+        | PredictedOutcome::Down {
+            seconds: Some(seconds),
+        } => return format!("Down {}", age(*seconds)),
+        PredictedOutcome::Down { seconds: None } => "Down",
+        PredictedOutcome::MayStayDown => "Can stay down",
+        PredictedOutcome::DownUntilCapacity
+        | PredictedOutcome::DownUntilNodeReturns
+        | PredictedOutcome::DownUntilVolumeReturns
+        | PredictedOutcome::DownUntilManagerRuns => "Stays down",
+        PredictedOutcome::DependsOnCapacity {
+            with_capacity,
+            without_capacity,
+        } => return format!("{} / {}", brief(with_capacity), brief(without_capacity)),
+    };
+    text.to_owned()
+}
+
+fn brief_reason(reason: NoForecast) -> &'static str {
+    match reason {
+        NoForecast::Malformed => "Invalid spec",
+        NoForecast::Child => "Part of a DisaggregatedSet",
+        NoForecast::NoGroups => "Scaled to 0",
+        NoForecast::TooManyGroups => "Too many groups",
+        NoForecast::NotServing => "Not serving now",
+        NoForecast::NotOnDrainedNodes => "Not affected",
+    }
+}
