@@ -142,75 +142,77 @@ pub async fn run(
     arguments: &Arguments,
     colors: Colors,
 ) -> Result<ExitCode> {
-    let manifests = match arguments.filename.as_slice() {
-        [] => Vec::new(),
-        files => manifest::read(files)?,
-    };
     let cluster = connection.connect().await?;
-    let is_applied = manifests.is_empty();
-    let is_drain = !arguments.node.is_empty();
-    let selected = select(connection, &cluster, arguments, manifests).await?;
-
-    // A drain also evicts the sets that the user has not selected, and all of them share the free
-    // capacity.
-    let (mut sets, mut has_all_sets) = (selected.clone(), true);
-    if is_drain {
-        match fetch::sets(&cluster.client, None, "").await {
-            Ok(all) => sets = all,
-            Err(_) => has_all_sets = false,
-        }
+    let selected = select(connection, &cluster, arguments).await?;
+    if !arguments.node.is_empty() {
+        return run_for_drain(connection, &cluster, arguments, &selected, colors).await;
     }
-    let reading = fetch::read(&cluster.client, &sets, Patience::Unlimited).await?;
-    for node in &arguments.node {
-        ensure!(!reading.lacks_node(node), "node {node:?} not found");
-    }
+    let reading = fetch::read(&cluster.client, &selected, Patience::Unlimited).await?;
+    let is_applied = arguments.filename.is_empty();
+    let mut sets = selected.clone();
     if !is_applied && reading.manager != Manager::Upstream {
         for set in &mut sets {
             set.object = validate::mutated(set, None);
         }
     }
     let subjects = Vec::from_iter(sets.iter().map(|set| subject(set, is_applied, None)));
-    let mut report = Report::new(&sets, &subjects, &reading, &arguments.node);
-    let is_narrowed = connection.namespace.is_some() && !arguments.all_namespaces
-        || arguments.selector.is_some()
-        || !arguments.name.is_empty();
-    if is_drain && is_narrowed {
+    let mut report = Report::new(&sets, &subjects, &reading, &[]);
+
+    let (width, flags) = (output::width(), connection.cluster_flags());
+    let text = if arguments.patch {
+        patch(&report, &selected, arguments.patch_target)?
+    } else if arguments.name.is_empty() && is_applied {
+        if arguments.selector.is_none() {
+            report.omit(NoForecast::Child);
+        }
+        output::format(&report, arguments.output, || {
+            table::list(&report, arguments.all_namespaces, width, colors)
+        })?
+    } else {
+        output::format(&report, arguments.output, || {
+            let details = |it| render::details(it, report.manager, &flags, width, colors);
+            Vec::from_iter(report.sets.iter().map(details)).join("\n")
+        })?
+    };
+    output::print(&text)?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Prints the result of draining the nodes of `--node`, and returns the exit code for that result.
+async fn run_for_drain(
+    connection: &Connection,
+    cluster: &Cluster,
+    arguments: &Arguments,
+    selected: &[Manifest],
+    colors: Colors,
+) -> Result<ExitCode> {
+    // A drain also evicts the sets that the user has not selected, and all of them share the free
+    // capacity.
+    let all_sets = fetch::sets(&cluster.client, None, "").await.ok();
+    let sets = all_sets.as_deref().unwrap_or(selected);
+    let reading = fetch::read(&cluster.client, sets, Patience::Unlimited).await?;
+    for node in &arguments.node {
+        ensure!(!reading.lacks_node(node), "node {node:?} not found");
+    }
+    let subjects = Vec::from_iter(sets.iter().map(|set| subject(set, true, None)));
+    let mut report = Report::new(sets, &subjects, &reading, &arguments.node);
+
+    report.omit(NoForecast::NotOnDrainedNodes);
+    let selects_sets = arguments.selector.is_some() || !arguments.name.is_empty();
+    if !selects_sets {
+        report.omit(NoForecast::Child);
+    }
+    let is_narrowed = selects_sets || (connection.namespace.is_some() && !arguments.all_namespaces);
+    if is_narrowed {
         report
             .sets
             .retain(|it| selected.iter().any(|set| it.is(set)));
     }
-
-    let (width, flags) = (output::width(), connection.cluster_flags());
-    if arguments.patch {
-        output::print(&patch(&report, &selected, arguments.patch_target)?)?;
-        return Ok(ExitCode::SUCCESS);
-    }
-    if arguments.name.is_empty() && is_applied {
-        let is_listed =
-            |it: &Entry| !matches!(it.prediction, Prediction::NoForecast(NoForecast::Child));
-        report.sets.retain(is_listed);
-    }
-    let is_affected = |it: &Entry| {
-        !matches!(
-            it.prediction,
-            Prediction::NoForecast(NoForecast::NotOnDrainedNodes)
-        )
-    };
-    report.sets.retain(is_affected);
     output::print(&output::format(&report, arguments.output, || {
-        if is_drain {
-            table::drain(&report, &arguments.node, width, colors)
-        } else if arguments.name.is_empty() && is_applied {
-            table::list(&report, arguments.all_namespaces, width, colors)
-        } else {
-            let details = |it| render::details(it, report.manager, &flags, width, colors);
-            Vec::from_iter(report.sets.iter().map(details)).join("\n")
-        }
+        table::drain(&report, &arguments.node, output::width(), colors)
     })?)?;
-    if !is_drain {
-        return Ok(ExitCode::SUCCESS);
-    }
-    let doubt = if !has_all_sets && !is_narrowed {
+
+    let doubt = if all_sets.is_none() && !is_narrowed {
         Some("cannot list the sets of other namespaces, so the effect on them is unknown")
     } else if report.sets.is_empty() && reading.cluster.nodes.is_none() {
         Some("cannot list the nodes, so a misspelled name would go unnoticed")
@@ -231,9 +233,19 @@ async fn select(
     connection: &Connection,
     cluster: &Cluster,
     arguments: &Arguments,
-    mut manifests: Vec<Manifest>,
 ) -> Result<Vec<Manifest>> {
+    let mut manifests = match arguments.filename.as_slice() {
+        [] => Vec::new(),
+        files => manifest::read(files)?,
+    };
     for manifest in &mut manifests {
+        if let Some(denial) = validate::certain_denial(manifest)? {
+            bail!(
+                "lws would deny {} {}: {denial}",
+                manifest.kind,
+                manifest.name()
+            );
+        }
         let namespace = manifest.namespace().unwrap_or(&cluster.namespace);
         let metadata = json!({"metadata": {"namespace": namespace}});
         json_patch::merge(&mut manifest.object, &metadata);
@@ -320,6 +332,13 @@ impl Report {
             manager: reading.manager,
             sets: entries,
         }
+    }
+
+    /// Removes the sets that have no forecast for this reason.
+    fn omit(&mut self, reason: NoForecast) {
+        let is_omitted =
+            |it: &Entry| matches!(it.prediction, Prediction::NoForecast(it) if it == reason);
+        self.sets.retain(|it| !is_omitted(it));
     }
 }
 

@@ -154,6 +154,18 @@ pub fn validate(
     ))
 }
 
+/// Returns why lws would deny a new manifest with every gang scheduling provider, if it would.
+pub fn certain_denial(manifest: &Manifest) -> Result<Option<String>> {
+    let mut denial = None;
+    for scheduler_provider in [Some(Provider::Kubernetes), Some(Provider::Volcano), None] {
+        denial = validate(manifest, None, AssumedConfig { scheduler_provider })?.denial;
+        if denial.is_none() {
+            break;
+        }
+    }
+    Ok(denial)
+}
+
 /// Returns the manifest as the mutating webhook would change it, for a create or for an update of
 /// `old`. Returns the manifest unchanged if the webhook denies it.
 pub fn mutated(manifest: &Manifest, old: Option<&Value>) -> Value {

@@ -4,11 +4,15 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::zip;
 
+use serde_json::Value;
+
 use super::cluster::{NodeUsage, Snapshot};
-use super::needs::{GroupNeeds, PodNeeds, ResourceAmounts};
+use super::needs::{GroupNeeds, PodNeeds, ResourceAmounts, requests_of};
 use super::quota;
 use super::set::{Set, label_of, namespace_of, node_of};
 use super::verdict::{Capacity, MissingCapacity, UnknownReason};
+use crate::model::json::raw;
+use crate::model::numbers::count;
 
 /// Estimates the free capacity for the groups that a rollout, a drain or a lost node would add to a
 /// set. The estimates depend on the set's groups and pod templates, but not on its policies.
@@ -21,7 +25,7 @@ pub(super) struct Capacities<'a> {
     /// slice has scheduled pods.
     slice_domains: BTreeMap<u64, &'a str>,
     /// Whether the desired groups that do not run yet fit, for example those of a manifest.
-    of_missing_groups: Capacity,
+    pub of_missing_groups: Capacity,
     /// The capacity that those groups take.
     reserved: Reserved<'a>,
     /// For each entry of `Set::units`, the free capacity after one of its nodes is drained or lost.
@@ -146,6 +150,27 @@ impl<'a> Capacities<'a> {
                 && quota::exists(self.snapshot.cluster, namespace))
     }
 
+    /// Returns whether the nodes of this set still fit those of the `others` that request the same
+    /// devices. Ignores their node selectors, so it may assume a conflict that cannot occur.
+    pub fn leaves_devices_for(&self, others: &[&Value], reserved: &Reserved<'a>) -> bool {
+        let mut reserved = reserved.clone();
+        // No slice has this index, so the list is not limited to the domain of a slice.
+        let nodes = self.nodes_for(&reserved, u64::MAX);
+        others.iter().all(|pod| {
+            let requests = requests_of(pod);
+            let mut templates = self.needs.iter().flat_map(|group| &group.pods);
+            let rival =
+                templates.find(|it| it.devices.keys().any(|name| requests.contains_key(name)));
+            rival.is_none_or(|rival| {
+                let needs = PodNeeds {
+                    requests,
+                    ..rival.clone()
+                };
+                take(&mut reserved, &[(&needs, 1)], &nodes, Preemption::Never).is_ok()
+            })
+        })
+    }
+
     /// Estimates the free capacity after one of the role's nodes is removed. Assumes the worst
     /// case: the node with the most pods of the set, and among those the node with the most free
     /// capacity.
@@ -192,9 +217,9 @@ impl<'a> Capacities<'a> {
                 let mut displaced = Vec::new();
                 for pods in &needs.pods {
                     let members = group.members(pods.is_leader).iter();
-                    let count = members.filter(|pod| nodes.contains(node_of(pod))).count();
-                    if count > 0 {
-                        displaced.push((pods, count as u64));
+                    let moving = count(members.filter(|pod| nodes.contains(node_of(pod))));
+                    if moving > 0 {
+                        displaced.push((pods, moving.into()));
                     }
                 }
                 if !displaced.is_empty() {
@@ -347,7 +372,7 @@ impl<'a> Capacities<'a> {
         };
         let mut domains: BTreeMap<(&'a str, &'a str), Vec<Candidate<'a>>> = BTreeMap::new();
         for (index, node) in nodes {
-            let labels = node.object["metadata"]["labels"].as_object();
+            let labels = raw(node.object, "/metadata/labels").as_object();
             if let Some((key, value)) = labels.and_then(|it| it.get_key_value(topology))
                 && let Some(domain) = value.as_str()
                 && !group.occupied_domains.contains(domain)

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::needs::{ANTI_AFFINITY, HOST_PORT, ONE, ResourceAmounts, amounts, requests_of};
-use super::set::{Subject, label_of, name_of, namespace_of, node_of};
+use super::set::{Set, Subject, label_of, name_of, namespace_of, node_of};
 use crate::model::json::{list_at, raw, str_at};
 use crate::model::wire::WireNode;
 use crate::model::{Node, PodSelector};
@@ -151,6 +151,23 @@ impl<'a> Snapshot<'a> {
             .set_pods
             .get(&(namespace_of(subject.object), key, name));
         pods.map_or(&[], Vec::as_slice)
+    }
+
+    /// Lists the pods on the `drained` nodes that a controller would recreate elsewhere, except for
+    /// the pods of the `sets`.
+    pub fn other_evicted_pods(&self, sets: &[Set<'_>], drained: &BTreeSet<&str>) -> Vec<&'a Value> {
+        let is_recreated = |pod: &Value| {
+            let mut owners = list_at(pod, "/metadata/ownerReferences").iter();
+            owners.any(|it| !matches!(str_at(it, "/kind"), "DaemonSet" | "Node"))
+        };
+        let is_member = |pod: &Value, set: &Set<'_>| {
+            let (key, name) = set.subject.name_label();
+            label_of(pod, key) == name && namespace_of(pod) == namespace_of(set.subject.object)
+        };
+        let pods = self.cluster.pods.iter();
+        pods.filter(|pod| drained.contains(node_of(pod)) && is_recreated(pod))
+            .filter(|pod| !sets.iter().any(|set| is_member(pod, set)))
+            .collect()
     }
 
     pub fn node(&self, name: &str) -> Option<&NodeUsage<'a>> {

@@ -44,6 +44,7 @@ pub(super) struct GroupNeeds<'a> {
 }
 
 /// The requirements of the pods that are created from one template.
+#[derive(Clone)]
 pub(super) struct PodNeeds<'a> {
     pub is_leader: bool,
     /// The number of these pods in a group.

@@ -25,6 +25,8 @@ pub enum Note {
     /// The set got its `overrides` annotation under upstream, and has not been updated under lws.
     /// The annotation takes effect only with that update.
     OverridesNotInEffect,
+    /// The groups of the manifest do not all fit, although the outcomes assume that they serve.
+    GroupsDoNotFit,
     /// A rollout is in progress, so a drain may get no surge group.
     RolloutInProgress,
     /// A surge eviction is in progress, so another drain may get no surge group.
@@ -68,6 +70,9 @@ pub(super) fn list(
         && added_fields(&admitted["spec"]) != added_fields(&set.subject.object["spec"])
     {
         notes.push(Note::OverridesNotInEffect);
+    }
+    if !set.subject.is_applied && !capacities.of_missing_groups.fits(true) {
+        notes.push(Note::GroupsDoNotFit);
     }
     if set.is_rolling_out() {
         notes.push(Note::RolloutInProgress);
@@ -139,7 +144,7 @@ fn probed_ports(pod: &Value) -> Vec<&Value> {
     let mut ports = Vec::new();
     for container in list_at(pod, "/spec/containers") {
         for action in ["httpGet", "tcpSocket", "grpc"] {
-            let port = &raw(container, "/readinessProbe")[action]["port"];
+            let port = raw(container, &format!("/readinessProbe/{action}/port"));
             if !port.is_null() {
                 let named = list_at(container, "/ports")
                     .iter()

@@ -1,7 +1,7 @@
 //! Predicts the outcome of a drain, a rollout, a crash and a lost node. The inputs are the
 //! replicas, the rollout limits, the policies and the free capacity.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::iter::zip;
 
 use lws_api::leaderworkerset::{GroupIdentity, GroupReplacementPolicy};
@@ -68,7 +68,7 @@ pub enum PredictedOutcome {
     /// The model can be down until a replacement has loaded it. That depends on the timing of a
     /// rollout or another eviction, or on behavior of upstream that is not known.
     MayBeDown,
-    /// The set competes with other sets for free capacity that is not enough for all of them. The
+    /// The set competes with other evicted pods for free capacity that is not enough for all of them. The
     /// model is down if the others get the capacity.
     MayLoseCapacity,
     /// The model loads too slowly: `waitForReplacementSeconds` expires and the old group is
@@ -201,35 +201,53 @@ impl PredictedOutcomes {
 
 /// Predicts for each set the outcome of draining the `drained` nodes together.
 ///
-/// The sets take the free capacity in turn. The real order is unknown, so if one set gets too
-/// little, each set that competes with it may be the one that stops.
+/// The order in which the evicted pods get the free capacity is unknown. The estimate assumes the
+/// best order, in which the sets go first that need the capacity to keep serving. So it predicts an
+/// outage only if one of those sets must lose. If a later set or another evicted pod gets too
+/// little, it may instead take the capacity of an earlier set.
+// Test: `neighbor_that_keeps_serving_anyway_can_take_the_free_nodes`.
 pub(super) fn drain_of_nodes(
     sets: &[Set<'_>],
     snapshot: &Snapshot<'_>,
     drained: &BTreeSet<&str>,
 ) -> Vec<PredictedOutcome> {
     let estimates = Vec::from_iter(sets.iter().map(|set| Capacities::estimate(set, snapshot)));
-    let mut shared = Reserved::default();
-    let (mut outcomes, mut losers) = (Vec::new(), Vec::new());
-    for (set, estimate) in zip(sets, &estimates) {
+    let mut turns = Vec::new();
+    for (index, (set, estimate)) in zip(sets, &estimates).enumerate() {
         let alone = estimate.drain(drained, &mut Reserved::default());
-        let outcome = drain_of_set(set, &estimate.drain(drained, &mut shared), drained);
-        if outcome.is_outage() && outcome != drain_of_set(set, &alone, drained) {
-            losers.push(estimate);
-        }
-        outcomes.push(outcome);
+        let needs_capacity = !set.units_stopped_without(drained).is_empty()
+            && matches!(
+                drain_of_set(set, &alone, drained),
+                PredictedOutcome::Serves | PredictedOutcome::ServesIfLoadedInTime { .. }
+            );
+        turns.push((needs_capacity, index, set, estimate, alone));
     }
-    for (outcome, (set, estimate)) in zip(&mut outcomes, zip(sets, &estimates)) {
-        if matches!(
-            outcome,
-            PredictedOutcome::Serves | PredictedOutcome::ServesIfLoadedInTime { .. }
-        ) && !set.units_stopped_without(drained).is_empty()
-            && losers.iter().any(|loser| loser.competes_with(estimate))
+    turns.sort_by_key(|(needs_capacity, ..)| !needs_capacity);
+
+    let mut shared = Reserved::default();
+    let (mut outcomes, mut losers) = (BTreeMap::new(), Vec::new());
+    for (_, index, set, estimate, alone) in &turns {
+        let capacity = estimate.drain(drained, &mut shared);
+        let lacks_surge_group = capacity.surge_group != alone.surge_group
+            && set.units.iter().any(|it| it.wait_seconds().is_some());
+        if lacks_surge_group || capacity.replacement != alone.replacement {
+            losers.push(*estimate);
+        }
+        outcomes.insert(*index, drain_of_set(set, &capacity, drained));
+    }
+
+    let others = snapshot.other_evicted_pods(sets, drained);
+    for (needs_capacity, index, _, estimate, _) in &turns {
+        if *needs_capacity
+            && let Some(outcome) = outcomes.get_mut(index)
+            && !outcome.is_outage()
+            && (losers.iter().any(|loser| loser.competes_with(estimate))
+                || !estimate.leaves_devices_for(&others, &shared))
         {
             *outcome = PredictedOutcome::MayLoseCapacity;
         }
     }
-    outcomes
+    outcomes.into_values().collect()
 }
 
 fn drain_of_set(

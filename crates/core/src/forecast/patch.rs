@@ -54,7 +54,8 @@ pub fn json_patch(set: &Value, remedies: &[&Remedy], target: PatchTarget) -> Vec
         }
     }
     if changes.is_empty() {
-        return changes;
+        // kustomize rejects an empty patch.
+        return vec![json!({"op": "test", "path": "/kind", "value": set["kind"]})];
     }
     let roles = list_at(set, "/spec/roles").iter().enumerate();
     let tests = roles.map(|(index, role)| {

@@ -645,14 +645,14 @@ pub(super) fn namespace_of(object: &Value) -> &str {
 }
 
 pub(super) fn node_of(pod: &Value) -> &str {
-    pod["spec"]["nodeName"].as_str().unwrap_or_default()
+    str_at(pod, "/spec/nodeName")
 }
 
 /// Returns the value of a label, which is empty if the object lacks it.
 pub(super) fn label_of<'a>(object: &'a Value, key: &str) -> &'a str {
-    object["metadata"]["labels"][key]
-        .as_str()
-        .unwrap_or_default()
+    // `Value::pointer` would allocate, and this runs for every node and set.
+    let labels = object["metadata"].get("labels");
+    labels.and_then(|it| it[key].as_str()).unwrap_or_default()
 }
 
 pub(super) fn annotation_of<'a>(object: &'a Value, key: &str) -> Option<&'a str> {

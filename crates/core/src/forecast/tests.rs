@@ -499,7 +499,10 @@ fn manifest_needs_capacity_for_its_own_groups_first() {
     for (free, expected) in [(2, "nodes"), (4, "yes")] {
         let fixture = Fixture::new(Kind::LeaderWorkerSet, spec("")).with_nodes(free, "");
         assert_eq!(fixture.capacity(), expected);
+        assert!(fixture.forecast().notes.is_empty());
     }
+    let too_large = Fixture::new(Kind::LeaderWorkerSet, spec("")).with_nodes(1, "");
+    assert_eq!(too_large.forecast().notes, [super::Note::GroupsDoNotFit]);
 }
 
 #[test]

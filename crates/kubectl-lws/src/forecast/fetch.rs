@@ -167,10 +167,16 @@ async fn manager(client: &Client) -> Result<Manager> {
 
 /// Returns whether an OpenAPI document has a kind with the policies that only lws has.
 pub(super) fn has_policies(document: &Value) -> bool {
-    let schemas = document["components"]["schemas"].as_object();
+    let schemas = document
+        .pointer("/components/schemas")
+        .and_then(Value::as_object);
     schemas.into_iter().flatten().any(|(_, schema)| {
-        let fields = &schema["properties"]["spec"]["properties"];
-        fields["capacityPolicy"].is_object() && fields["disruptionPolicy"].is_object()
+        let has = |field| {
+            schema
+                .pointer(&format!("/properties/spec/properties/{field}"))
+                .is_some()
+        };
+        has("capacityPolicy") && has("disruptionPolicy")
     })
 }
 

@@ -208,7 +208,7 @@ pub fn describe(outcome: &PredictedOutcome) -> String {
         PredictedOutcome::MayShareNode => "Can be down: the groups may share a node.".into(),
         PredictedOutcome::MayBeDown => "Can be down until a new group has loaded the model.".into(),
         PredictedOutcome::MayLoseCapacity => {
-            "Can be down: another set on these nodes needs the same free capacity.".into()
+            "Can be down: other pods on these nodes need the same free capacity.".into()
         }
         PredictedOutcome::LoadsTooLong {
             seconds,
@@ -339,6 +339,9 @@ fn note(note: Note, forecast: &Forecast) -> String {
         Note::OverridesNotInEffect => {
             "The overrides annotation takes effect at the set's next update. Apply the set again."
                 .into()
+        }
+        Note::GroupsDoNotFit => {
+            "The groups of the manifest do not all fit. The outcomes assume that they serve.".into()
         }
         Note::RolloutInProgress => "A rollout is in progress.".into(),
         Note::SurgeEvictionInProgress => "lws is still replacing an evicted group.".into(),

@@ -7,6 +7,9 @@ use super::{Entry, Manager, Prediction, Report};
 use crate::cluster::Kind;
 use crate::output::{Cell, Colors, Table, age};
 
+const DETAILS: &str =
+    "For the details and the remedies, run kubectl lws forecast NAME -n NAMESPACE.";
+
 /// Formats the four outcomes of each set.
 pub fn list(report: &Report, with_namespace: bool, width: usize, colors: Colors) -> String {
     if report.sets.is_empty() {
@@ -55,7 +58,7 @@ pub fn list(report: &Report, with_namespace: bool, width: usize, colors: Colors)
             "A / B is the result with / without free capacity, which could not be estimated.",
         );
     }
-    page.line("For the details and the remedies, run kubectl lws forecast NAME.");
+    page.line(DETAILS);
     page.text
 }
 
@@ -63,10 +66,13 @@ pub fn list(report: &Report, with_namespace: bool, width: usize, colors: Colors)
 pub fn drain(report: &Report, nodes: &[String], width: usize, colors: Colors) -> String {
     let mut page = Page::new(report.manager, width, colors);
     if report.sets.is_empty() {
-        page.line(&format!("No set has a pod on {}.", nodes.join(" or ")));
+        page.line(&format!(
+            "No selected set has a pod on {}.",
+            nodes.join(" or ")
+        ));
         return page.text;
     }
-    page.line(&format!("If you drained {} now:", nodes.join(" and ")));
+    page.line(&format!("If you drained {} now:", nodes.join(", ")));
     let mut table = Table::new(&["NAMESPACE", "NAME", "RESULT"]);
     for entry in &report.sets {
         let result = match &entry.prediction {
@@ -80,7 +86,7 @@ pub fn drain(report: &Report, nodes: &[String], width: usize, colors: Colors) ->
         ]);
     }
     page.text += &table.render(colors);
-    page.line("For the details and the remedies, run kubectl lws forecast NAME.");
+    page.line(DETAILS);
     page.text
 }
 
@@ -104,10 +110,12 @@ pub fn with_arrow(
     with_policies: &PredictedOutcome,
     manager: Manager,
 ) -> String {
-    if manager == Manager::Upstream && brief(now) != brief(with_policies) {
-        format!("{text} -> {}", brief(with_policies))
-    } else {
+    if manager != Manager::Upstream || brief(now) == brief(with_policies) {
         text
+    } else if *with_policies.given(true) == PredictedOutcome::Unprobed {
+        format!("{text} -> Needs a probe")
+    } else {
+        format!("{text} -> {}", brief(with_policies))
     }
 }
 

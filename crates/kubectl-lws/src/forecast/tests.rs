@@ -182,7 +182,8 @@ fn crds_of_lws_are_recognized_by_their_policies() {
         &json!({"components": {"schemas": {"lws": schema}}})
     ));
     for field in lws_api::extensions::EXTENSIONS {
-        schema["properties"]["spec"]["properties"][field].take();
+        let fields = schema["properties"]["spec"]["properties"].as_object_mut();
+        fields.unwrap().remove(*field);
     }
     assert!(!has_policies(
         &json!({"components": {"schemas": {"lws": schema}}})

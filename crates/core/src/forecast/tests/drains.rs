@@ -72,3 +72,33 @@ fn model_stops_if_each_slice_loses_a_role() {
     assert_eq!(fixture.drain(&[], &["node-0", "node-2"]), [Ok(Unprotected)]);
     assert_eq!(fixture.drain(&[], &["node-0", "node-6"]), [Ok(down(LOAD))]);
 }
+
+#[test]
+fn neighbor_that_keeps_serving_anyway_can_take_the_free_nodes() {
+    for (free, expected) in [(2, MayLoseCapacity), (3, Serves)] {
+        let mut fixture = Fixture::lws("replicas: 2");
+        let waiting = spec(WAIT);
+        fixture.run(&waiting, &json!({label::NAME: "other"}));
+        fixture.cluster.pods[4]["spec"]["nodeName"] = json!("node-0");
+        fixture.nodes()[4]["spec"] = json!({"unschedulable": true});
+        let other = json!({"metadata": {"name": "other", "namespace": "ns"}, "spec": waiting});
+        let found = fixture.with_nodes(free, "").drain(&[other], &["node-0"]);
+        assert_eq!(found, [Ok(Unprotected), Ok(expected)]);
+    }
+}
+
+#[test]
+fn evicted_pod_of_another_workload_can_take_the_free_nodes() {
+    for (owner, free, expected) in [
+        ("ReplicaSet", 2, MayLoseCapacity),
+        ("ReplicaSet", 3, Serves),
+        ("DaemonSet", 2, Serves),
+    ] {
+        let mut fixture = Fixture::lws(WAIT).with_nodes(free, "");
+        fixture.cluster.pods.push(json!({
+            "metadata": {"ownerReferences": [{"kind": owner}]},
+            "spec": merged(pod_spec(8), json!({"nodeName": "node-0"})),
+        }));
+        assert_eq!(fixture.drain(&[], &["node-0"]), [Ok(expected)]);
+    }
+}

@@ -19,6 +19,9 @@ use crate::world::simulate;
 const DELAY: u64 = 60;
 /// The `waitForReplacementSeconds` of the first annotation.
 const WAIT: u64 = 720;
+/// The seconds that Kubernetes takes to notice a lost node. In the simulator, a lost node is
+/// unready at once.
+const NOTICE: u64 = 50;
 const EVENTS: [Incident; 4] = [
     Incident::Drain(0, None),
     Incident::Rollout("v2"),
@@ -140,13 +143,15 @@ fn advised_case(cell: usize) -> Case {
     };
     experiment.with_policies().check(move |world: &World| {
         ensure(rounds <= 2, format!("the advice does not end: {last:?}"))?;
-        // The advice warns that the hook lengthens an outage, and that a rollout waits if unknown
-        // capacity turns out to be missing. So compare the other outcomes, without their times.
+        // The advice warns of three effects: the hook lengthens an outage, a rollout waits if
+        // unknown capacity turns out to be missing, and a rollout in place stops a single group.
         let (before, after) = (
             predicted(&first, &experiment),
             predicted(&last, &experiment),
         );
-        let is_warned = !is_known && *after == Predicted::WaitsForCapacity;
+        let is_rollout = experiment.has(|it| matches!(it, Incident::Rollout(_)));
+        let is_warned = (!is_known && *after == Predicted::WaitsForCapacity)
+            || (is_rollout && in_place(&first.remedies).is_some());
         let is_worse = match (before, after) {
             (Predicted::Down { .. }, Predicted::Down { .. }) => false,
             _ => after > before,
@@ -171,10 +176,11 @@ fn predicted<'a>(forecast: &'a Forecast, experiment: &Experiment) -> &'a Predict
 }
 
 fn check(forecast: &Forecast, world: &World, experiment: &Experiment) -> Result<(), String> {
-    let (predicted, actual) = (
-        predicted(forecast, experiment),
-        Outcome::of(world, experiment),
-    );
+    let predicted = predicted(forecast, experiment);
+    let mut actual = Outcome::of(world, experiment);
+    if actual.down_seconds > 0 && experiment.has(|it| matches!(it, Incident::LostNode(_))) {
+        actual.down_seconds += NOTICE;
+    }
     ensure(
         comes_true(predicted, &actual, MARGIN_SECONDS),
         format!("{predicted:?} of {forecast:?} differs from {actual:?} in {experiment:?}"),
@@ -269,36 +275,38 @@ impl Observed {
             .unwrap()
     }
 
-    /// Applies the first annotation and the hook, if the forecast has them. Returns whether it has
-    /// any command, including an alternative.
+    /// Applies the commands that the forecast prints. Of two annotations for unknown capacity, it
+    /// applies the first. Returns whether there was any command.
     fn apply_remedies(&mut self) -> bool {
         let remedies = self.forecast().remedies;
-        if let Some(overrides) = remedies.iter().find_map(Remedy::overrides) {
+        let first = remedies.iter().find_map(Remedy::overrides);
+        let overrides = in_place(&remedies).or(first);
+        if let Some(overrides) = overrides {
             let mut new = self.object.clone();
             new["metadata"]["annotations"][OVERRIDES] = json!(overrides);
             self.object = mutate(self.kind, &new, Some(&self.object), "kubectl")
                 .unwrap()
                 .object;
         }
-        if remedies
+        let adds_hook = remedies
             .iter()
-            .any(|it| matches!(it, Remedy::AddPreStopHook { .. }))
-        {
-            // The shapes have no leader template, so the hook reaches all pods.
+            .any(|it| matches!(it, Remedy::AddPreStopHook { .. }));
+        if adds_hook {
+            // All pods get the hook, because all pods of the simulator stop equally slowly.
             for pod in &mut self.cluster.pods {
                 let hook = json!({"preStop": {"sleep": {"seconds": SLEEP}}});
                 pod["spec"]["containers"][0]["lifecycle"] = hook;
                 pod["spec"]["terminationGracePeriodSeconds"] = json!(SLEEP + 10);
             }
         }
-        let has_command = |remedy: &Remedy| {
-            matches!(
-                remedy,
-                Remedy::Annotate { .. }
-                    | Remedy::AddPreStopHook { .. }
-                    | Remedy::RollInPlace { overrides: Some(_) }
-            )
-        };
-        remedies.iter().any(has_command)
+        overrides.is_some() || adds_hook
     }
+}
+
+/// Returns the annotation that lets a rollout stop old groups first, if the forecast has one.
+fn in_place(remedies: &[Remedy]) -> Option<&str> {
+    remedies.iter().find_map(|remedy| match remedy {
+        Remedy::RollInPlace { overrides } => overrides.as_deref(),
+        _ => None,
+    })
 }
