@@ -2,7 +2,8 @@
 //!
 //! - `cluster` indexes the nodes and pods, once for all sets.
 //! - `set` converts either kind of set to a list of units, one for each role or sub-role.
-//! - `needs` computes what one group of each unit requires from nodes.
+//! - `needs` computes what one group of each unit requires from nodes, in the amounts that
+//!   `resources` reads.
 //! - `capacity` and `quota` estimate whether an additional group fits.
 //! - `outcome` makes the predictions from the rollout limits, the policies and that estimate.
 //! - `requests` checks the `preStop` hooks, and `note` lists what qualifies the predictions.
@@ -23,6 +24,7 @@ mod patch;
 mod quota;
 mod remedy;
 mod requests;
+mod resources;
 pub mod restart;
 mod set;
 mod verdict;
@@ -37,8 +39,8 @@ pub use self::annotation::{
     OVERRIDES_WITH_CAPACITY, OVERRIDES_WITHOUT_CAPACITY, PolicyChange, WAIT_SECONDS,
 };
 use self::capacity::Capacities;
+pub use self::cluster::Cluster;
 use self::cluster::Snapshot;
-pub use self::cluster::{Cluster, Controller};
 pub use self::max_unavailable::raise_max_unavailable;
 pub use self::note::Note;
 pub use self::outcome::{PredictedOutcome, PredictedOutcomes};
@@ -46,7 +48,7 @@ pub use self::patch::{PatchTarget, json_patch};
 pub use self::remedy::{CapacityCondition, Remedy};
 pub use self::requests::{RunningRequests, SLEEP_SECONDS};
 use self::set::Set;
-pub use self::set::{NoForecast, Subject};
+pub use self::set::{Controller, NoForecast, Subject};
 pub use self::verdict::{Capacity, MissingCapacity, UnknownReason};
 
 /// The predicted effect of a drain, a rollout, a crash and a lost node on a set, with advice.

@@ -6,7 +6,7 @@ use lws_api::template::PodTemplate;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::set::{Set, Subject, Unit, annotation_of};
+use super::set::{STARTUP_SECONDS, Set, Subject, Unit, annotation_of};
 use crate::admission::set::lws::startup_probe_seconds;
 use crate::admission::set::mutate;
 use crate::model::Kind;
@@ -29,8 +29,6 @@ capacityPolicy: {}
 ";
 /// The `waitForReplacementSeconds` in [`OVERRIDES_WITH_CAPACITY`].
 pub const WAIT_SECONDS: i64 = 720;
-/// The `startupDeadlineSeconds` in [`OVERRIDES_WITH_CAPACITY`] and [`OVERRIDES_WITHOUT_CAPACITY`].
-pub(super) const STARTUP_SECONDS: i64 = 3600;
 /// The seconds by which the advised `progressDeadlineSeconds` exceeds `startupDeadlineSeconds`.
 const PROGRESS_MARGIN_SECONDS: i64 = 600;
 
@@ -126,8 +124,8 @@ pub(super) fn admitted(subject: Subject<'_>, overrides: Option<&str>) -> Value {
     mutated.map_or(object, |it| it.object)
 }
 
-/// Returns the fields that the `changes` set, as a partial spec. Also adds or raises the startup and
-/// progress deadlines where necessary.
+/// Returns the fields that the `changes` set, as a partial spec. Also adds or raises the startup
+/// and progress deadlines where necessary.
 pub(super) fn changed_fields(set: &Set<'_>, changes: &[PolicyChange]) -> Value {
     let mut fields = json!({});
     for change in changes {

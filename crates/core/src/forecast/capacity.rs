@@ -7,8 +7,9 @@ use std::iter::zip;
 use serde_json::Value;
 
 use super::cluster::{NodeUsage, Snapshot};
-use super::needs::{GroupNeeds, PodNeeds, ResourceAmounts, requests_of};
+use super::needs::{GroupNeeds, PodNeeds};
 use super::quota;
+use super::resources::{ResourceAmounts, requests_of};
 use super::set::{Set, label_of, namespace_of, node_of};
 use super::verdict::{Capacity, MissingCapacity, UnknownReason};
 use crate::model::json::raw;
@@ -454,8 +455,8 @@ impl CapacityWithoutNodes {
 /// A node, with its index in `Snapshot::nodes`.
 type Candidate<'a> = (usize, &'a NodeUsage<'a>);
 
-/// Reserves resources on `nodes` for the given number of pods of each template. If not all pods fit,
-/// reserves nothing, and the error is the number of pods that would fit.
+/// Reserves resources on `nodes` for the given number of pods of each template. If not all pods
+/// fit, reserves nothing, and the error is the number of pods that would fit.
 fn take<'a>(
     reserved: &mut Reserved<'a>,
     pods: &[(&PodNeeds<'_>, u64)],

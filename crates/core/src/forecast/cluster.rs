@@ -4,14 +4,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use lws_api::names::{ds_label, label};
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::Value;
 
-use super::needs::{ANTI_AFFINITY, HOST_PORT, ONE, ResourceAmounts, amounts, requests_of};
-use super::set::{Set, Subject, label_of, name_of, namespace_of, node_of};
+use super::resources::{HOST_PORT, ONE, ResourceAmounts, amounts, requests_of};
+use super::set::{Controller, Set, Subject, label_of, name_of, namespace_of, node_of};
 use crate::model::json::{list_at, raw, str_at};
 use crate::model::wire::WireNode;
 use crate::model::{Node, PodSelector};
+
+/// The JSON pointer to the required anti-affinity terms of a pod.
+pub(super) const ANTI_AFFINITY: &str =
+    "/spec/affinity/podAntiAffinity/requiredDuringSchedulingIgnoredDuringExecution";
 
 /// The Kubernetes objects from which forecasts are made, as JSON.
 #[derive(Clone, Debug, Default)]
@@ -28,19 +32,6 @@ pub struct Cluster {
     pub claims: Vec<Value>,
     /// The PersistentVolumes. May be incomplete.
     pub volumes: Vec<Value>,
-}
-
-/// The controller that manages the sets of a cluster.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub enum Controller {
-    /// lws, with a running manager.
-    #[default]
-    Lws,
-    /// lws is installed, but no manager runs. No policy acts, and no pod of a set can be created.
-    StoppedLws,
-    /// The upstream controller (kubernetes-sigs/lws), which is assumed to behave like v1.0.0.
-    Upstream,
 }
 
 /// An index of a [`Cluster`].

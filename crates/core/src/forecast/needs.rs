@@ -8,24 +8,15 @@ use lws_api::names::{annotation, label};
 use lws_api::template::PodTemplate;
 use serde_json::{Value, json};
 
-use super::cluster::{NodeUsage, Snapshot};
+use super::cluster::{ANTI_AFFINITY, NodeUsage, Snapshot};
+use super::resources::{ResourceAmounts, devices_of, requests_of};
 use super::set::{Set, Unit, annotation_of, label_of, namespace_of, node_of};
 use super::verdict::{MissingCapacity, UnknownReason};
 use crate::model::json::{CONTAINER_LISTS, list_at, list_at_mut, raw, str_at};
-use crate::model::{MAX_CONSTRAINT_BYTES, NodeFilter, Quantity};
+use crate::model::{MAX_CONSTRAINT_BYTES, NodeFilter};
 use crate::resources::affinity::leader_topology;
-use crate::resources::requests::Requests;
 
 const AFFINITY: &str = "/spec/affinity/podAffinity/requiredDuringSchedulingIgnoredDuringExecution";
-pub(super) const ANTI_AFFINITY: &str =
-    "/spec/affinity/podAntiAffinity/requiredDuringSchedulingIgnoredDuringExecution";
-/// The prefix of the resources that stand for host ports. A node has one of each.
-pub(super) const HOST_PORT: &str = "hostPort:";
-/// The amount 1 in [`ResourceAmounts`].
-pub(super) const ONE: i128 = 1_000_000_000;
-
-/// Amounts by resource name, in units of 10^-9.
-pub(super) type ResourceAmounts = BTreeMap<String, i128>;
 
 /// The requirements of one additional group of a role or sub-role.
 pub(super) struct GroupNeeds<'a> {
@@ -242,61 +233,6 @@ impl<'a> PodNeeds<'a> {
         let slots = requests.filter_map(|(resource, amount)| free(resource).checked_div(*amount));
         u64::try_from(slots.min().unwrap_or(0)).unwrap_or(0)
     }
-}
-
-/// Returns the effective resource requests of a pod. Copies only the relevant fields, because this
-/// runs for every pod on the candidate nodes.
-fn effective_requests(pod: &Value) -> Requests {
-    let spec = &pod["spec"];
-    let reduce =
-        |it: &Value| json!({"resources": it["resources"], "restartPolicy": it["restartPolicy"]});
-    let containers =
-        |list: &str| Vec::from_iter(spec[list].as_array().into_iter().flatten().map(reduce));
-    Requests::for_pod(&PodTemplate::new(json!({"spec": {
-        "containers": containers("containers"),
-        "initContainers": containers("initContainers"),
-        "overhead": spec["overhead"],
-        "resources": spec["resources"],
-    }})))
-}
-
-/// Returns the extended resources that a pod or a template requests.
-pub(super) fn devices_of(pod: &Value) -> BTreeMap<String, u64> {
-    let requests = effective_requests(pod);
-    let devices = requests.extended();
-    devices
-        .map(|(name, amount)| (name.to_owned(), amount))
-        .collect()
-}
-
-/// Returns what a pod takes from the allocatable resources of its node.
-pub(super) fn requests_of(pod: &Value) -> ResourceAmounts {
-    let mut requests = amounts(&json!(effective_requests(pod)));
-    requests.insert("pods".to_owned(), ONE);
-    // With `hostNetwork`, the API server copies each `containerPort` of a pod to its `hostPort`. It
-    // does not do so in a template.
-    let field = if raw(pod, "/spec/hostNetwork") == true {
-        "containerPort"
-    } else {
-        "hostPort"
-    };
-    for container in CONTAINER_LISTS.iter().flat_map(|list| list_at(pod, list)) {
-        for port in list_at(container, "/ports") {
-            if let Some(number @ 1..) = port[field].as_u64() {
-                let protocol = port["protocol"].as_str().unwrap_or("TCP");
-                requests.insert(format!("{HOST_PORT}{protocol}/{number}"), ONE);
-            }
-        }
-    }
-    requests
-}
-
-/// Parses a Kubernetes `ResourceList`.
-pub(super) fn amounts(list: &Value) -> ResourceAmounts {
-    let entries = list.as_object().into_iter().flatten();
-    entries
-        .filter_map(|(name, value)| Some((name.clone(), Quantity::parse(value)?.nanos()?)))
-        .collect()
 }
 
 /// Returns a pod template with only the node constraints that a new pod would have. Most are read

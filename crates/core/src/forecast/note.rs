@@ -7,11 +7,10 @@ use serde_json::Value;
 
 use super::annotation::PolicyChange;
 use super::capacity::Capacities;
-use super::cluster::Controller;
 use super::outcome::{PredictedOutcome, PredictedOutcomes};
 use super::remedy::Remedy;
 use super::requests;
-use super::set::{Set, Unit};
+use super::set::{Controller, Set, Unit};
 use crate::model::json::{list_at, raw};
 
 /// A fact that the user needs in order to interpret the outcomes or the advice.
@@ -56,7 +55,8 @@ pub enum Note {
     WorkersMayServe,
 }
 
-/// Lists the notes on a set. `admitted` is its object after another pass through the webhook of lws.
+/// Lists the notes on a set. `admitted` is its object after another pass through the webhook of
+/// lws.
 pub(super) fn list(
     set: &Set<'_>,
     admitted: &Value,

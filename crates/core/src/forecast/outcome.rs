@@ -8,9 +8,9 @@ use lws_api::leaderworkerset::{GroupIdentity, GroupReplacementPolicy};
 use serde::Serialize;
 
 use super::capacity::{Capacities, CapacityWithoutNodes, Reserved};
-use super::cluster::{Controller, Snapshot};
+use super::cluster::Snapshot;
 use super::requests::{failed_stop_seconds, grace_seconds, planned_stop_seconds};
-use super::set::{Set, Unit};
+use super::set::{Controller, Set, Unit};
 use super::verdict::{Capacity, MissingCapacity};
 use crate::controllers::disaggregatedset::planner::{
     Outage, ReplicaCounts, RoleState, SliceRollout,
@@ -68,8 +68,8 @@ pub enum PredictedOutcome {
     /// The model can be down until a replacement has loaded it. That depends on the timing of a
     /// rollout or another eviction, or on behavior of upstream that is not known.
     MayBeDown,
-    /// The set competes with other evicted pods for free capacity that is not enough for all of them. The
-    /// model is down if the others get the capacity.
+    /// The set competes with other evicted pods for free capacity that is not enough for all of
+    /// them. The model is down if the others get the capacity.
     MayLoseCapacity,
     /// The model loads too slowly: `waitForReplacementSeconds` expires and the old group is
     /// evicted. The model is then down until the replacement is ready.
@@ -540,7 +540,8 @@ impl<'a> AffectedUnit<'a> {
         self.capacity.replacement == Capacity::No { lack }
     }
 
-    /// Returns the seconds for which a recreated group waits if the old pods stop in `stop_seconds`.
+    /// Returns the seconds for which a recreated group waits if the old pods stop in
+    /// `stop_seconds`.
     fn delay(&self, stop_seconds: i64) -> i64 {
         if waits_for_old_pods(self.unit) || !self.capacity.surge_group.fits(false) {
             stop_seconds

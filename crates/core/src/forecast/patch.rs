@@ -3,9 +3,9 @@
 use lws_api::names::annotation::OVERRIDES;
 use serde_json::{Value, json};
 
-use super::cluster::Controller;
 use super::remedy::Remedy;
-use super::set::annotation_of;
+use super::requests::add;
+use super::set::{Controller, annotation_of};
 use crate::model::json::{list_at, raw};
 
 /// The fields of the advice that a DisaggregatedSet has in its own spec, and not in its roles.
@@ -62,11 +62,6 @@ pub fn json_patch(set: &Value, remedies: &[&Remedy], target: PatchTarget) -> Vec
         json!({"op": "test", "path": format!("/spec/roles/{index}/name"), "value": role["name"]})
     });
     tests.chain(changes).collect()
-}
-
-/// Builds the operation that sets the field at a JSON pointer, whether or not the field exists.
-pub(super) fn add(path: &str, value: &Value) -> Value {
-    json!({"op": "add", "path": path, "value": value})
 }
 
 fn annotate(set: &Value, overrides: &str) -> Value {

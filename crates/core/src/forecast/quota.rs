@@ -3,7 +3,8 @@
 use serde_json::Value;
 
 use super::cluster::Cluster;
-use super::needs::{GroupNeeds, ONE, ResourceAmounts, amounts};
+use super::needs::GroupNeeds;
+use super::resources::{ONE, ResourceAmounts, amounts};
 use super::set::{name_of, namespace_of};
 use super::verdict::{Capacity, MissingCapacity, UnknownReason};
 use crate::model::json::raw;

@@ -8,8 +8,7 @@ use lws_api::leaderworkerset::PodTerminationPolicy;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::needs::devices_of;
-use super::patch::add;
+use super::resources::devices_of;
 use super::set::{Set, Unit};
 use crate::model::json::{list_at, raw};
 
@@ -76,6 +75,11 @@ pub(super) fn patch(set: &Set<'_>) -> Vec<Value> {
         }
     }
     operations
+}
+
+/// Builds the JSON patch operation that sets the field at `path`, whether or not the field exists.
+pub(super) fn add(path: &str, value: &Value) -> Value {
+    json!({"op": "add", "path": path, "value": value})
 }
 
 pub(super) fn grace_seconds(pod: &Value) -> i64 {

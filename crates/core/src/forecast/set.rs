@@ -11,8 +11,6 @@ use lws_api::names::{GROUP_READY, annotation, ds_label, label};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::annotation::STARTUP_SECONDS;
-use super::cluster::Controller;
 use crate::admission::set::lws::{KUEUE_PARENT, KUEUE_QUEUE, startup_probe_seconds};
 use crate::admission::set::overrides;
 use crate::controllers::disaggregatedset::slice::SlicePacing;
@@ -26,6 +24,22 @@ use crate::status::conditions::UPDATE_IN_PROGRESS;
 
 /// A set with more groups than this gets no forecast, because the estimate would take too long.
 const MAX_GROUPS: u64 = 10_000;
+/// The recommended `startupDeadlineSeconds`. A start is assumed to take at most this long, unless
+/// the set has its own deadline or a startup probe.
+pub(super) const STARTUP_SECONDS: i64 = 3600;
+
+/// The controller that manages the sets of a cluster.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Controller {
+    /// lws, with a running manager.
+    #[default]
+    Lws,
+    /// lws is installed, but no manager runs. No policy acts, and no pod of a set can be created.
+    StoppedLws,
+    /// The upstream controller (kubernetes-sigs/lws), which is assumed to behave like v1.0.0.
+    Upstream,
+}
 
 /// The set that a forecast is about.
 #[derive(Clone, Copy, Debug)]
@@ -353,8 +367,8 @@ impl<'a> Set<'a> {
         is_desired || (self.subject.is_applied && is_serving)
     }
 
-    /// Returns the indexes in `units` of the roles that have a node whose loss would stop the model:
-    /// each copy of the model would lose all ready groups of some role.
+    /// Returns the indexes in `units` of the roles that have a node whose loss would stop the
+    /// model: each copy of the model would lose all ready groups of some role.
     pub fn units_on_critical_nodes(&self) -> BTreeSet<usize> {
         let shared_nodes = |groups: &Vec<Group<'a>>| {
             let nodes = groups.iter().map(Group::nodes);
@@ -370,8 +384,8 @@ impl<'a> Set<'a> {
             .collect()
     }
 
-    /// Returns the indexes in `units` of the roles that would lose all ready groups of a copy of the
-    /// model without these nodes. Returns none if another copy would keep serving.
+    /// Returns the indexes in `units` of the roles that would lose all ready groups of a copy of
+    /// the model without these nodes. Returns none if another copy would keep serving.
     pub fn units_stopped_without(&self, nodes: &BTreeSet<&str>) -> BTreeSet<usize> {
         let mut stopped = BTreeSet::new();
         for copy in &self.copies {
@@ -484,8 +498,8 @@ impl<'a> Unit<'a> {
 
     /// Returns the seconds that a group takes to load the model, if they are known.
     ///
-    /// A pod shows only when it last became ready. A readiness probe that failed in between can only
-    /// lengthen a group's time, so this takes the shortest time among the groups.
+    /// A pod shows only when it last became ready. A readiness probe that failed in between can
+    /// only lengthen a group's time, so this takes the shortest time among the groups.
     pub fn load_seconds(&self) -> Option<i64> {
         if !self.has_probe() {
             return None;
@@ -552,9 +566,9 @@ impl<'a> Group<'a> {
 
     /// Returns the seconds from when the group was scheduled until it became ready.
     ///
-    /// Returns `None` if a pod is not ready or a container has restarted. Also returns `None` if the
-    /// time is longer than a start can take, because the group must have become ready a second time.
-    /// The pods' startup probes give that limit, or else `limit` does, in seconds.
+    /// Returns `None` if a pod is not ready or a container has restarted. Also returns `None` if
+    /// the time is longer than a start can take, because the group must have become ready a second
+    /// time. The pods' startup probes give that limit, or else `limit` does, in seconds.
     // Test: `probe_that_failed_long_after_the_start_does_not_count_as_a_load`.
     fn load_seconds(&self, policy: StartupPolicy, limit: i64) -> Option<i64> {
         let (mut scheduled, mut ready) = (Vec::new(), Vec::new());

@@ -2,14 +2,15 @@
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::admissionregistration::v1::WebhookClientConfig;
-use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::ResourceExt;
 use lws_core::model::Cause;
 use lws_core::plan::denial::{WebhookCallError, WebhookFailure};
 use x509_parser::pem::Pem;
 
-use super::installation::{CRDS, DryRunResult, Installation, Lookup, MUTATING, VALIDATING};
+use super::installation::{
+    CRDS, DryRunResult, Installation, Lookup, MUTATING, VALIDATING, is_held, renewed,
+};
 use super::outcome::{Check, CheckStatus};
 use super::permissions::Permission;
 use super::{compute_domains, gang, webhook_rules};
@@ -28,8 +29,6 @@ const MIN_MINOR: u32 = 34;
 const MAX_MINOR: u32 = 38;
 /// Remaining certificate lifetime below which a warning is shown.
 const EXPIRY_WARNING: SignedDuration = SignedDuration::from_hours(14 * 24);
-/// Number of lease durations without renewal after which a Lease counts as abandoned.
-const STALE_LEASE_DURATIONS: i64 = 2;
 
 /// Runs all checks.
 pub fn checks(installation: &Installation) -> Vec<Check> {
@@ -349,13 +348,6 @@ fn lease(installation: &Installation) -> Check {
     }
 }
 
-/// Returns the seconds since the Lease was last renewed, and whether that renewal is recent.
-fn renewed(spec: &LeaseSpec, now: Timestamp) -> Option<(i64, bool)> {
-    let age = now.duration_since(spec.renew_time.as_ref()?.0).as_secs();
-    let limit = STALE_LEASE_DURATIONS * i64::from(spec.lease_duration_seconds.unwrap_or(15));
-    Some((age, age <= limit))
-}
-
 /// Detects managers in several namespaces. Each would hold its own Lease, so leader election does
 /// not keep them from reconciling the same objects.
 fn duplicate_installations(installation: &Installation) -> Check {
@@ -381,14 +373,6 @@ fn duplicate_installations(installation: &Installation) -> Check {
              manifests of the other. Keep the CRDs: deleting them deletes every set",
         ),
     }
-}
-
-pub(super) fn is_held(lease: &Lease, now: Timestamp) -> bool {
-    let Some(spec) = &lease.spec else {
-        return false;
-    };
-    let holder = spec.holder_identity.as_deref().unwrap_or_default();
-    !holder.is_empty() && renewed(spec, now).is_some_and(|(_, is_recent)| is_recent)
 }
 
 fn permissions(installation: &Installation) -> Check {

@@ -8,7 +8,7 @@ use k8s_openapi::api::admissionregistration::v1::{
 };
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::authorization::v1::SubjectAccessReview;
-use k8s_openapi::api::coordination::v1::Lease;
+use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret, Volume};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::Client;
@@ -21,7 +21,6 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::checks::is_held;
 use super::configuration;
 use super::permissions::{self, Permission};
 use crate::cluster::{Cluster, DRY_RUN};
@@ -38,6 +37,8 @@ pub const CRDS: [&str; 3] = [
 pub const NAMESPACE: &str = "lws-system";
 /// The default name of the leader election Lease.
 const LEASE: &str = "b8b2488c.x-k8s.io";
+/// Number of lease durations without renewal after which a Lease counts as abandoned.
+const STALE_LEASE_DURATIONS: i64 = 2;
 const DEPLOYMENT: &str = "lws-controller-manager";
 const SECRET: &str = "lws-webhook-server-cert";
 const CONFIG_MAP: &str = "lws-manager-config";
@@ -226,8 +227,8 @@ where
     api.get_opt(name).await.map_err(error_message)
 }
 
-/// Returns whether a manager holds the leader election Lease. Returns `None` if the user can read no
-/// such Lease, for example because leader election is disabled.
+/// Returns whether a manager holds the leader election Lease. Returns `None` if the user can read
+/// no such Lease, for example because leader election is disabled.
 pub async fn is_manager_running(client: &Client, now: Timestamp) -> Option<bool> {
     let leases = match leases(client).await {
         Ok(leases) => leases,
@@ -238,6 +239,22 @@ pub async fn is_manager_running(client: &Client, now: Timestamp) -> Option<bool>
         ),
     };
     (!leases.is_empty()).then(|| leases.iter().any(|lease| is_held(lease, now)))
+}
+
+/// Returns the seconds since the Lease was last renewed, and whether that renewal is recent.
+pub fn renewed(spec: &LeaseSpec, now: Timestamp) -> Option<(i64, bool)> {
+    let age = now.duration_since(spec.renew_time.as_ref()?.0).as_secs();
+    let limit = STALE_LEASE_DURATIONS * i64::from(spec.lease_duration_seconds.unwrap_or(15));
+    Some((age, age <= limit))
+}
+
+/// Returns whether the Lease has a holder that has renewed it recently.
+pub fn is_held(lease: &Lease, now: Timestamp) -> bool {
+    let Some(spec) = &lease.spec else {
+        return false;
+    };
+    let holder = spec.holder_identity.as_deref().unwrap_or_default();
+    !holder.is_empty() && renewed(spec, now).is_some_and(|(_, is_recent)| is_recent)
 }
 
 async fn leases(client: &Client) -> Result<Vec<Lease>, String> {

@@ -4,7 +4,7 @@ use lws_core::forecast::{
     Capacity, Forecast, MissingCapacity, NoForecast, Note, PredictedOutcome, Remedy, UnknownReason,
 };
 
-use super::{Entry, Manager, Prediction, advice, table};
+use super::{Entry, Manager, Prediction, advice};
 use crate::output::{Colors, Style, age, one_line, wrap};
 
 /// The warning for a manager whose Lease has expired.
@@ -58,7 +58,7 @@ impl Page {
 
     fn outcomes(&mut self, forecast: &Forecast, manager: Manager) {
         for (title, now, with_policies) in events(forecast) {
-            let text = table::with_arrow(describe(now), now, with_policies, manager);
+            let text = with_arrow(describe(now), now, with_policies, manager);
             self.row(style(now), title, &text);
         }
     }
@@ -177,6 +177,59 @@ pub fn style(outcome: &PredictedOutcome) -> Style {
     }
 }
 
+/// Under upstream, appends the outcome with lws to `text` if it differs from the outcome `now`.
+pub fn with_arrow(
+    text: String,
+    now: &PredictedOutcome,
+    with_policies: &PredictedOutcome,
+    manager: Manager,
+) -> String {
+    if manager != Manager::Upstream || brief(now) == brief(with_policies) {
+        text
+    } else if *with_policies.given(true) == PredictedOutcome::Unprobed {
+        format!("{text} -> Needs a probe")
+    } else {
+        format!("{text} -> {}", brief(with_policies))
+    }
+}
+
+/// Describes an outcome in a few words.
+pub fn brief(outcome: &PredictedOutcome) -> String {
+    let text = match outcome {
+        PredictedOutcome::Serves => "Serves",
+        PredictedOutcome::ServesIfLoadedInTime { wait_seconds } => {
+            return format!("Serves if loaded in {}", age(*wait_seconds));
+        }
+        PredictedOutcome::Degraded | PredictedOutcome::Unprotected => "Degraded",
+        PredictedOutcome::Paused => "Paused",
+        PredictedOutcome::WaitsForCapacity
+        | PredictedOutcome::WaitsForGroups
+        | PredictedOutcome::WaitsForManager => "Waits",
+        PredictedOutcome::MayStall => "May stall",
+        PredictedOutcome::Blocked => "Blocked",
+        PredictedOutcome::Unprobed
+        | PredictedOutcome::MayShareNode
+        | PredictedOutcome::MayBeDown
+        | PredictedOutcome::MayLoseCapacity => "Can be down",
+        PredictedOutcome::LoadsTooLong { seconds, .. }
+        | PredictedOutcome::Down {
+            seconds: Some(seconds),
+        } => return format!("Down {}", age(*seconds)),
+        PredictedOutcome::Down { seconds: None } => "Down",
+        PredictedOutcome::MayStayDown => "Can stay down",
+        PredictedOutcome::DownUntilCapacity
+        | PredictedOutcome::DownUntilNodeReturns
+        | PredictedOutcome::DownUntilVolumeReturns
+        | PredictedOutcome::DownUntilManagerRuns => "Stays down",
+        PredictedOutcome::DependsOnCapacity {
+            with_capacity,
+            without_capacity,
+        } => return format!("{} / {}", brief(with_capacity), brief(without_capacity)),
+    };
+    text.to_owned()
+}
+
+/// Describes an outcome in a sentence or two.
 pub fn describe(outcome: &PredictedOutcome) -> String {
     match outcome {
         PredictedOutcome::Serves => {

@@ -1,8 +1,8 @@
 //! Formats the forecasts of several sets, with one row per set.
 
-use lws_core::forecast::{Forecast, NoForecast, PredictedOutcome};
+use lws_core::forecast::{Forecast, NoForecast};
 
-use super::render::{self, Page};
+use super::render::{self, Page, brief, with_arrow};
 use super::{Entry, Manager, Prediction, Report};
 use crate::cluster::Kind;
 use crate::output::{Cell, Colors, Table, age};
@@ -101,58 +101,6 @@ fn name(entry: &Entry) -> String {
         Kind::LeaderWorkerSet => entry.name.clone(),
         Kind::DisaggregatedSet => format!("dset/{}", entry.name),
     }
-}
-
-/// Under upstream, appends the outcome with lws to `text` if it differs from the outcome `now`.
-pub fn with_arrow(
-    text: String,
-    now: &PredictedOutcome,
-    with_policies: &PredictedOutcome,
-    manager: Manager,
-) -> String {
-    if manager != Manager::Upstream || brief(now) == brief(with_policies) {
-        text
-    } else if *with_policies.given(true) == PredictedOutcome::Unprobed {
-        format!("{text} -> Needs a probe")
-    } else {
-        format!("{text} -> {}", brief(with_policies))
-    }
-}
-
-/// Describes an outcome in a few words.
-fn brief(outcome: &PredictedOutcome) -> String {
-    let text = match outcome {
-        PredictedOutcome::Serves => "Serves",
-        PredictedOutcome::ServesIfLoadedInTime { wait_seconds } => {
-            return format!("Serves if loaded in {}", age(*wait_seconds));
-        }
-        PredictedOutcome::Degraded | PredictedOutcome::Unprotected => "Degraded",
-        PredictedOutcome::Paused => "Paused",
-        PredictedOutcome::WaitsForCapacity
-        | PredictedOutcome::WaitsForGroups
-        | PredictedOutcome::WaitsForManager => "Waits",
-        PredictedOutcome::MayStall => "May stall",
-        PredictedOutcome::Blocked => "Blocked",
-        PredictedOutcome::Unprobed
-        | PredictedOutcome::MayShareNode
-        | PredictedOutcome::MayBeDown
-        | PredictedOutcome::MayLoseCapacity => "Can be down",
-        PredictedOutcome::LoadsTooLong { seconds, .. }
-        | PredictedOutcome::Down {
-            seconds: Some(seconds),
-        } => return format!("Down {}", age(*seconds)),
-        PredictedOutcome::Down { seconds: None } => "Down",
-        PredictedOutcome::MayStayDown => "Can stay down",
-        PredictedOutcome::DownUntilCapacity
-        | PredictedOutcome::DownUntilNodeReturns
-        | PredictedOutcome::DownUntilVolumeReturns
-        | PredictedOutcome::DownUntilManagerRuns => "Stays down",
-        PredictedOutcome::DependsOnCapacity {
-            with_capacity,
-            without_capacity,
-        } => return format!("{} / {}", brief(with_capacity), brief(without_capacity)),
-    };
-    text.to_owned()
 }
 
 fn brief_reason(reason: NoForecast) -> &'static str {

@@ -143,7 +143,13 @@ impl Benchmark {
             }
             if let [case @ Case::Forecast] = cases {
                 let (sets, nodes) = if self.small { (50, 500) } else { (500, 5_000) };
-                let measurements = forecast::measure(self, sets, nodes)?;
+                let measurements = forecast::measure(
+                    &self.cluster,
+                    &self.manager,
+                    self.plugin.as_deref().context("no plugin")?,
+                    sets,
+                    nodes,
+                )?;
                 results.extend(case.label(measurements, &format!("{sets} sets, {nodes} nodes")));
                 continue;
             }

@@ -2,15 +2,16 @@
 //!
 //! The baseline is the time that kubectl takes to list the nodes and pods of the same cluster.
 
+use std::path::Path;
 use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use lws_e2e::{GPU, LwsBuilder};
+use lws_testenv::{ManagerOptions, Options};
 use serde_json::{Value, json};
 
-use crate::cases::Benchmark;
 use crate::full_cluster::{GPUS_PER_NODE, Pool};
 use crate::isolation::{create_idle_nodes, start_cluster};
 use crate::report::{Limit, Measurement};
@@ -20,10 +21,14 @@ const GROUP_SIZE: usize = 2;
 const TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Creates `sets` ready sets in a cluster of `nodes` nodes, and runs the forecast once.
-pub fn measure(benchmark: &Benchmark, sets: usize, nodes: usize) -> Result<Vec<Measurement>> {
-    let plugin = benchmark.plugin.as_deref().context("no plugin")?;
-    let cluster = &benchmark.cluster;
-    let env = start_cluster(cluster, &benchmark.manager)?;
+pub fn measure(
+    cluster: &Options,
+    manager: &ManagerOptions,
+    plugin: &Path,
+    sets: usize,
+    nodes: usize,
+) -> Result<Vec<Measurement>> {
+    let env = start_cluster(cluster, manager)?;
 
     // Start the sets before the idle nodes exist, so that the scheduler has few nodes to check.
     cluster.progress.report("forecast: sets");
