@@ -40,7 +40,7 @@ pub use self::annotation::{
 };
 use self::capacity::Capacities;
 pub use self::cluster::Cluster;
-use self::cluster::Snapshot;
+use self::cluster::ClusterIndex;
 pub use self::max_unavailable::raise_max_unavailable;
 pub use self::note::Note;
 pub use self::outcome::{PredictedOutcome, PredictedOutcomes};
@@ -93,7 +93,7 @@ pub fn forecast(
     cluster: &Cluster,
     drained: &[String],
 ) -> Vec<Result<Forecast, NoForecast>> {
-    let snapshot = Snapshot::new(cluster);
+    let snapshot = ClusterIndex::new(cluster);
     let drained = BTreeSet::from_iter(drained.iter().map(String::as_str));
     let predict = |&subject| predict(subject, &snapshot, &drained);
     let mut predictions = Vec::from_iter(subjects.iter().map(predict));
@@ -105,7 +105,7 @@ pub fn forecast(
     forecasts.map(|result| Ok(result?.forecast)).collect()
 }
 
-/// The forecast for one set, and the set as it is and as it is advised.
+/// A set's forecast, with the inputs that `predict_drain` needs to recompute the drain.
 struct Prediction<'a> {
     forecast: Forecast,
     set: Set<'a>,
@@ -115,7 +115,7 @@ struct Prediction<'a> {
 
 fn predict<'a>(
     subject: Subject<'a>,
-    snapshot: &'a Snapshot<'a>,
+    snapshot: &'a ClusterIndex<'a>,
     drained: &BTreeSet<&str>,
 ) -> Result<Prediction<'a>, NoForecast> {
     let pods = snapshot.pods_of(subject);
@@ -169,7 +169,7 @@ fn predict<'a>(
 /// Replaces the outcome of a drain in each forecast with the outcome of draining these nodes.
 fn predict_drain(
     mut affected: Vec<&mut Prediction<'_>>,
-    snapshot: &Snapshot<'_>,
+    snapshot: &ClusterIndex<'_>,
     drained: &BTreeSet<&str>,
 ) {
     let sets = Vec::from_iter(affected.iter().map(|it| it.set.clone()));

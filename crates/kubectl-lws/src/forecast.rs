@@ -6,6 +6,7 @@
 
 mod advice;
 mod fetch;
+mod outcome;
 mod render;
 mod table;
 
@@ -91,7 +92,7 @@ enum Target {
 enum Manager {
     /// A manager of lws holds the Lease.
     Running,
-    /// No Lease could be read, so the forecast assumes that a manager of lws runs.
+    /// No Lease could be read, or no CRD is installed. The forecast assumes that lws runs.
     AssumedRunning,
     /// The Lease has expired.
     Stopped,
@@ -212,19 +213,19 @@ async fn run_for_drain(
         table::drain(&report, &arguments.node, output::width(), colors)
     })?)?;
 
-    let doubt = if all_sets.is_none() && !is_narrowed {
+    let limitation = if all_sets.is_none() && !is_narrowed {
         Some("cannot list the sets of other namespaces, so the effect on them is unknown")
     } else if report.sets.is_empty() && reading.cluster.nodes.is_none() {
         Some("cannot list the nodes, so a misspelled name would go unnoticed")
     } else {
         None
     };
-    if let Some(doubt) = doubt {
-        output::print_stderr(&format!("warning: {doubt}"));
+    if let Some(limitation) = limitation {
+        output::print_stderr(&format!("warning: {limitation}"));
     }
     Ok(ExitCode::from(drain_exit_code(
         &report.sets,
-        doubt.is_none(),
+        limitation.is_none(),
     )))
 }
 
@@ -377,7 +378,8 @@ impl Serialize for Section {
 }
 
 impl Section {
-    /// Makes the forecast for a stored set. Returns `None` if the set has none.
+    /// Makes the forecast for a stored set. Returns `None` if the set has no forecast, or if the
+    /// cluster cannot be read.
     pub async fn for_stored(
         connection: &Connection,
         cluster: &Cluster,

@@ -6,7 +6,7 @@ use std::iter::zip;
 
 use serde_json::Value;
 
-use super::cluster::{NodeUsage, Snapshot};
+use super::cluster::{ClusterIndex, NodeUsage};
 use super::needs::{GroupNeeds, PodNeeds};
 use super::quota;
 use super::resources::{ResourceAmounts, requests_of};
@@ -16,10 +16,11 @@ use crate::model::json::raw;
 use crate::model::numbers::count;
 
 /// Estimates the free capacity for the groups that a rollout, a drain or a lost node would add to a
-/// set. The estimates depend on the set's groups and pod templates, but not on its policies.
+/// set. The estimates do not depend on the set's policies. Only the capacity that `drain` reserves
+/// does.
 pub(super) struct Capacities<'a> {
     set: &'a Set<'a>,
-    snapshot: &'a Snapshot<'a>,
+    snapshot: &'a ClusterIndex<'a>,
     /// The requirements of one group of each entry of `Set::units`.
     pub needs: Vec<GroupNeeds<'a>>,
     /// The topology domain of each slice, if `placementPolicy` limits a slice to one domain and the
@@ -41,8 +42,8 @@ pub(super) struct CapacityWithoutNodes {
     /// Whether the pods of those nodes fit elsewhere. Assumes that the other pods of their groups
     /// reuse their nodes, and that the groups need no more quota.
     pub replacement: Capacity,
-    /// Whether a group with exclusive placement fits only in another topology domain, although its
-    /// new leader can be scheduled in the old domain.
+    /// Whether a group with exclusive placement may not fit in its old topology domain, although
+    /// its new leader can still be scheduled there.
     pub may_stay_in_domain: bool,
 }
 
@@ -79,7 +80,7 @@ enum Preemption {
 }
 
 impl<'a> Capacities<'a> {
-    pub fn estimate(set: &'a Set<'a>, snapshot: &'a Snapshot<'a>) -> Self {
+    pub fn estimate(set: &'a Set<'a>, snapshot: &'a ClusterIndex<'a>) -> Self {
         let units = set.units.iter();
         let needs = Vec::from_iter(units.map(|unit| GroupNeeds::new(set, unit, snapshot)));
         let mut slice_domains = BTreeMap::new();
@@ -151,8 +152,9 @@ impl<'a> Capacities<'a> {
                 && quota::exists(self.snapshot.cluster, namespace))
     }
 
-    /// Returns whether the nodes of this set still fit those of the `others` that request the same
-    /// devices. Ignores their node selectors, so it may assume a conflict that cannot occur.
+    /// Returns whether the `others`, which are evicted pods of other workloads, still fit on this
+    /// set's nodes. Considers only the pods that request the same devices as this set. Ignores
+    /// their node selectors, so it may assume a conflict that cannot occur.
     pub fn leaves_devices_for(&self, others: &[&Value], reserved: &Reserved<'a>) -> bool {
         let mut reserved = reserved.clone();
         // No slice has this index, so the list is not limited to the domain of a slice.
@@ -218,9 +220,9 @@ impl<'a> Capacities<'a> {
                 let mut displaced = Vec::new();
                 for pods in &needs.pods {
                     let members = group.members(pods.is_leader).iter();
-                    let moving = count(members.filter(|pod| nodes.contains(node_of(pod))));
-                    if moving > 0 {
-                        displaced.push((pods, moving.into()));
+                    let on_nodes = count(members.filter(|pod| nodes.contains(node_of(pod))));
+                    if on_nodes > 0 {
+                        displaced.push((pods, on_nodes.into()));
                     }
                 }
                 if !displaced.is_empty() {
@@ -235,8 +237,8 @@ impl<'a> Capacities<'a> {
         evicted
     }
 
-    /// Estimates whether the `evicted` groups can be replaced. Adds to `reserved` what their surge
-    /// groups take if those are started and fit, and otherwise what their displaced pods take.
+    /// Estimates whether the `evicted` groups can be replaced. If the set starts surge groups and
+    /// they fit, reserves capacity for them. Otherwise, reserves capacity for the displaced pods.
     fn evict(&self, evicted: &[Evicted<'_>], reserved: &mut Reserved<'a>) -> CapacityWithoutNodes {
         let groups = Vec::from_iter(evicted.iter().map(|it| it.group));
         let mut with_surge_groups = reserved.clone();
@@ -430,7 +432,7 @@ impl<'a> Capacities<'a> {
         templates.flat_map(|it| &it.pool).copied().collect()
     }
 
-    /// Lists the nodes with free capacity that a slice may use.
+    /// Lists the candidate nodes that a slice may use, except the drained or lost ones.
     fn nodes_for(&self, reserved: &Reserved<'_>, slice: u64) -> Vec<Candidate<'a>> {
         let nodes = self.candidates().into_iter();
         nodes
@@ -442,7 +444,7 @@ impl<'a> Capacities<'a> {
 }
 
 impl CapacityWithoutNodes {
-    /// Limits both estimates to `limit`.
+    /// Replaces each estimate with `limit` if `limit` is worse.
     fn at_best(self, limit: &Capacity) -> Self {
         Self {
             surge_group: self.surge_group.max(limit.clone()),
@@ -452,7 +454,7 @@ impl CapacityWithoutNodes {
     }
 }
 
-/// A node, with its index in `Snapshot::nodes`.
+/// A node, with its index in `ClusterIndex::nodes`.
 type Candidate<'a> = (usize, &'a NodeUsage<'a>);
 
 /// Reserves resources on `nodes` for the given number of pods of each template. If not all pods

@@ -35,7 +35,7 @@ pub struct Cluster {
 }
 
 /// An index of a [`Cluster`].
-pub(super) struct Snapshot<'a> {
+pub(super) struct ClusterIndex<'a> {
     pub cluster: &'a Cluster,
     /// All nodes. Other types refer to a node by its index in this list.
     pub nodes: Vec<NodeUsage<'a>>,
@@ -72,7 +72,7 @@ pub(super) struct Repulsion<'a> {
     pub selector: PodSelector,
 }
 
-impl<'a> Snapshot<'a> {
+impl<'a> ClusterIndex<'a> {
     pub fn new(cluster: &'a Cluster) -> Self {
         let nodes = Vec::from_iter(cluster.nodes.iter().flatten().map(NodeUsage::new));
         let indexes = nodes.iter().enumerate().map(|(index, it)| (it.name, index));
@@ -195,8 +195,8 @@ impl<'a> NodeUsage<'a> {
         }
     }
 
-    /// Returns the unrequested amount of a resource, if the pods with a priority below `priority`
-    /// were preempted.
+    /// Returns the free amount of a resource. The requests of pods with a priority below `priority`
+    /// do not count.
     pub fn free(&self, resource: &str, priority: i64) -> i128 {
         let total = match self.allocatable.get(resource) {
             Some(&amount) => amount,

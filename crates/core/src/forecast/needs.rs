@@ -8,7 +8,7 @@ use lws_api::names::{annotation, label};
 use lws_api::template::PodTemplate;
 use serde_json::{Value, json};
 
-use super::cluster::{ANTI_AFFINITY, NodeUsage, Snapshot};
+use super::cluster::{ANTI_AFFINITY, ClusterIndex, NodeUsage};
 use super::resources::{ResourceAmounts, devices_of, requests_of};
 use super::set::{Set, Unit, annotation_of, label_of, namespace_of, node_of};
 use super::verdict::{MissingCapacity, UnknownReason};
@@ -59,7 +59,7 @@ pub(super) struct PodNeeds<'a> {
 }
 
 impl<'a> GroupNeeds<'a> {
-    pub fn new(set: &Set<'_>, unit: &'a Unit<'a>, snapshot: &'a Snapshot<'a>) -> Self {
+    pub fn new(set: &Set<'_>, unit: &'a Unit<'a>, snapshot: &'a ClusterIndex<'a>) -> Self {
         let namespace = namespace_of(set.subject.object);
         let templates = &unit.spec.leader_worker_template;
         let mut kinds = vec![(true, templates.leader_template(), &unit.leader)];
@@ -113,7 +113,7 @@ impl<'a> GroupNeeds<'a> {
         }
     }
 
-    fn may_share_node(&self, set: &Set<'_>, snapshot: &Snapshot<'_>) -> Option<bool> {
+    fn may_share_node(&self, set: &Set<'_>, snapshot: &ClusterIndex<'_>) -> Option<bool> {
         let groups = self.unit.replicas * set.slices;
         let is_spread = self.unit.topology().is_some()
             || self.unknown_reason == Some(UnknownReason::Affinity)
@@ -175,7 +175,7 @@ impl<'a> PodNeeds<'a> {
         unit: &Unit<'_>,
         template: &Value,
         pod: &Value,
-        snapshot: &Snapshot<'_>,
+        snapshot: &ClusterIndex<'_>,
     ) -> Option<UnknownReason> {
         snapshot.cluster.nodes.as_ref()?;
         let mut unknown_reason = None;
@@ -266,7 +266,7 @@ fn repelled_domains<'a>(
     set: &Set<'_>,
     unit: &Unit<'_>,
     pod: &Value,
-    snapshot: &Snapshot<'a>,
+    snapshot: &ClusterIndex<'a>,
 ) -> BTreeMap<&'a str, BTreeSet<&'a str>> {
     let (name_key, name) = set.subject.name_label();
     let namespace = namespace_of(set.subject.object);
@@ -320,7 +320,7 @@ fn unknown_reason_of_pod(
     template: &Value,
     pod: &Value,
     namespace: &str,
-    snapshot: &Snapshot<'_>,
+    snapshot: &ClusterIndex<'_>,
 ) -> Option<UnknownReason> {
     let has = |object: &Value, list: &str| !list_at(object, list).is_empty();
     let mut spread = list_at(pod, "/spec/topologySpreadConstraints").iter();
@@ -349,7 +349,7 @@ fn unknown_reason_of_pod(
 
 /// Returns whether every node can mount the named PersistentVolumeClaim. The access mode alone is
 /// not enough, because a shared volume can still have a node affinity, for example to one zone.
-fn is_mountable_everywhere(namespace: &str, name: &str, snapshot: &Snapshot<'_>) -> bool {
+fn is_mountable_everywhere(namespace: &str, name: &str, snapshot: &ClusterIndex<'_>) -> bool {
     let Some((claim, volume)) = snapshot.bound_claim(namespace, name) else {
         return false;
     };
@@ -359,7 +359,7 @@ fn is_mountable_everywhere(namespace: &str, name: &str, snapshot: &Snapshot<'_>)
 }
 
 /// Returns whether the node affinity of a PersistentVolume selects no usable node except `node`.
-fn is_local(volume: &Value, node: &str, snapshot: &Snapshot<'_>) -> bool {
+fn is_local(volume: &Value, node: &str, snapshot: &ClusterIndex<'_>) -> bool {
     let required = raw(volume, "/spec/nodeAffinity/required");
     if required.is_null() {
         return false;

@@ -50,13 +50,13 @@ pub enum Note {
     VolumeMayBeLocal,
     /// The groups do not run yet and the nodes are unknown, so all groups may land on one node.
     GroupsMayShareNode,
-    /// The workers may take requests too. The advised policies alone would then make more requests
-    /// fail in a drain.
+    /// The workers may take requests too, and keep running while the leader stops. With only the
+    /// advised policies, more requests would then fail in a drain.
     WorkersMayServe,
 }
 
-/// Lists the notes on a set. `admitted` is its object after another pass through the webhook of
-/// lws.
+/// Lists the notes on a set. `admitted` is the set as the webhook of lws would store it at the next
+/// update.
 pub(super) fn list(
     set: &Set<'_>,
     admitted: &Value,

@@ -8,7 +8,7 @@ use lws_api::leaderworkerset::{GroupIdentity, GroupReplacementPolicy};
 use serde::Serialize;
 
 use super::capacity::{Capacities, CapacityWithoutNodes, Reserved};
-use super::cluster::Snapshot;
+use super::cluster::ClusterIndex;
 use super::requests::{failed_stop_seconds, grace_seconds, planned_stop_seconds};
 use super::set::{Controller, Set, Unit};
 use super::verdict::{Capacity, MissingCapacity};
@@ -143,8 +143,8 @@ impl PredictedOutcome {
         }
     }
 
-    /// Replaces an outcome in which the model keeps serving with `Unprobed` if the pods have no
-    /// probe. Without a probe, a new group counts as ready before it can serve.
+    /// If the pods have no probe, replaces `Degraded` and better outcomes with `Unprobed`. Without
+    /// a probe, a new group counts as ready before it can serve.
     fn unless_unprobed(self, has_probe: bool) -> Self {
         if !has_probe && self <= Self::Degraded {
             Self::Unprobed
@@ -158,7 +158,8 @@ impl PredictedOutcome {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PredictedOutcomes {
-    /// The outcome of draining one node, which stays cordoned.
+    /// The outcome of draining the set's worst node, or the named nodes together. The nodes stay
+    /// cordoned.
     pub drain: PredictedOutcome,
     /// The outcome of a rollout to a valid template that has the same resource requests.
     pub rollout: PredictedOutcome,
@@ -201,14 +202,13 @@ impl PredictedOutcomes {
 
 /// Predicts for each set the outcome of draining the `drained` nodes together.
 ///
-/// The order in which the evicted pods get the free capacity is unknown. The estimate assumes the
-/// best order, in which the sets go first that need the capacity to keep serving. So it predicts an
-/// outage only if one of those sets must lose. If a later set or another evicted pod gets too
-/// little, it may instead take the capacity of an earlier set.
+/// The order in which the scheduler places the evicted pods is unknown. The sets that need free
+/// capacity to keep serving are placed first here, so an outage is predicted only if it occurs even
+/// in that order. If a competing set or pod then does not fit, those sets get `MayLoseCapacity`.
 // Test: `neighbor_that_keeps_serving_anyway_can_take_the_free_nodes`.
 pub(super) fn drain_of_nodes(
     sets: &[Set<'_>],
-    snapshot: &Snapshot<'_>,
+    snapshot: &ClusterIndex<'_>,
     drained: &BTreeSet<&str>,
 ) -> Vec<PredictedOutcome> {
     let estimates = Vec::from_iter(sets.iter().map(|set| Capacities::estimate(set, snapshot)));
@@ -305,8 +305,8 @@ fn rollout(set: &Set<'_>, capacities: &Capacities<'_>, assumed: bool) -> Predict
             seconds: rollout_outage_seconds(set, has_capacity),
         }
     };
-    // Upstream can stop a role whose `maxUnavailable` covers all its groups, where lws first adds a
-    // group above `maxSurge`.
+    // If `maxUnavailable` covers all groups of a role, upstream may stop them all. lws first adds
+    // one group, even beyond `maxSurge`.
     let upstream_may_stop = set.controller == Controller::Upstream
         && set.subject.kind == Kind::DisaggregatedSet
         && set
@@ -330,8 +330,8 @@ fn rollout(set: &Set<'_>, capacities: &Capacities<'_>, assumed: bool) -> Predict
 fn rollout_outage_seconds(set: &Set<'_>, has_capacity: bool) -> Option<i64> {
     let mut longest = 0;
     for unit in &set.units {
-        // The new groups of a DisaggregatedSet have their own LeaderWorkerSet, so they wait for the
-        // old pods only to get their nodes.
+        // The new groups of a DisaggregatedSet have new pod names, so they wait for the old pods
+        // only if the cluster lacks capacity.
         let is_in_place = set.subject.kind == Kind::LeaderWorkerSet
             && unit.limits.max_surge == 0
             && waits_for_old_pods(unit);
@@ -391,7 +391,7 @@ enum Exposure {
     Redundant,
     /// The groups do not run yet, and may be scheduled on one node.
     Unscheduled,
-    /// The role has several groups, but the model stops without the node.
+    /// The model stops without the drained or lost nodes, which may run several groups.
     SharedNodes,
     /// The model depends on a single group of the role.
     OneGroup,
@@ -444,15 +444,26 @@ impl<'a> AffectedUnit<'a> {
         }
         let may_evict_all = evictable >= self.unit.replicas * self.set.slices;
         let stops_model = may_evict_all && self.depends_on_node();
+        // A rollout of a single group can stop the other group at any time, so the groups on the
+        // drained nodes may soon be the only ones.
+        // Test: `drain_beside_the_surge_group_of_a_rollout_can_stop_the_model`.
+        let is_rolling_out = self.set.is_rolling_out();
+        if is_rolling_out && role_groups == 1 && may_evict_all && !stops_model {
+            return PredictedOutcome::MayBeDown;
+        }
+        // A drain may get no surge group during a rollout, or if it evicts the surge group of an
+        // earlier eviction. It may instead find a replacement that is already loading.
+        if self.wait_seconds.is_some() && (is_rolling_out || self.set.has_surge_eviction()) {
+            return if stops_model {
+                PredictedOutcome::MayBeDown
+            } else {
+                PredictedOutcome::Degraded
+            };
+        }
         if let Some(wait_seconds) = self.wait_seconds
             && self.capacity.surge_group.fits(assumed)
         {
-            // During a rollout, lws normally starts no surge group. During a surge eviction, it
-            // starts none for the surge group itself.
-            let is_busy = self.set.is_rolling_out() || self.set.has_surge_eviction();
             return match self.load_seconds {
-                _ if is_busy && stops_model => PredictedOutcome::MayBeDown,
-                _ if is_busy => PredictedOutcome::Degraded,
                 _ if evictable == 0 => PredictedOutcome::Serves,
                 None if stops_model => PredictedOutcome::ServesIfLoadedInTime { wait_seconds },
                 Some(load) if load <= wait_seconds => PredictedOutcome::Serves,
@@ -540,8 +551,8 @@ impl<'a> AffectedUnit<'a> {
         self.capacity.replacement == Capacity::No { lack }
     }
 
-    /// Returns the seconds for which a recreated group waits if the old pods stop in
-    /// `stop_seconds`.
+    /// Returns `stop_seconds` if a recreated group must wait for the old pods to stop, and
+    /// otherwise 0.
     fn delay(&self, stop_seconds: i64) -> i64 {
         if waits_for_old_pods(self.unit) || !self.capacity.surge_group.fits(false) {
             stop_seconds

@@ -317,8 +317,16 @@ impl<'a> Set<'a> {
         };
         let groups = self.units.iter().flat_map(|unit| &unit.groups);
         let revisions = BTreeSet::from_iter(groups.map(|group| label_of(group.leader, key)));
+        // Near its end, a rollout has only groups of the new revision, but still has its surge
+        // groups.
+        // Test: `drain_beside_the_surge_group_of_a_rollout_can_stop_the_model`.
+        let has_surge_groups = self
+            .units
+            .iter()
+            .any(|unit| u64::from(count(unit.groups.iter())) > unit.replicas * self.slices);
         self.subject.is_applied
             && (revisions.len() > 1
+                || (has_surge_groups && !self.has_surge_eviction())
                 || true_since(self.subject.object, UPDATE_IN_PROGRESS).is_some())
     }
 

@@ -34,7 +34,7 @@ impl Capacity {
     }
 }
 
-/// Why free capacity could not be estimated. If several reasons apply, the last one is reported.
+/// Why free capacity could not be estimated. If several reasons apply, only one is reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum UnknownReason {

@@ -10,6 +10,7 @@ use lws_core::forecast::{
 use serde_json::Value;
 
 use super::Manager;
+use super::outcome::brief;
 use crate::output::{self, DEFAULT_WIDTH, age, wrap};
 
 /// The width of a field in a printed annotation, after which its comment starts.
@@ -75,6 +76,14 @@ pub fn describe(remedy: &Remedy, forecast: &Forecast, manager: Manager) -> Strin
         Remedy::Annotate { when, changes, .. } => {
             let is_alternative = is_alternative(remedy, forecast);
             let mut text = annotation(*when, changes, is_alternative, manager);
+            if *when == CapacityCondition::WithCapacity {
+                let outcomes = &forecast.with_policies;
+                let (drain, rollout) = (brief(&outcomes.drain), brief(&outcomes.rollout));
+                text += &format!(
+                    " The result with / without free capacity is {drain} for a drain, and \
+                     {rollout} for a rollout."
+                );
+            }
             if forecast.load_seconds.is_none()
                 && changes.contains(&PolicyChange::AddPolicies)
                 && !is_alternative
@@ -106,7 +115,8 @@ pub fn describe(remedy: &Remedy, forecast: &Forecast, manager: Manager) -> Strin
             format!("To keep serving after a crash, run a second group{of_each_role}.")
         }
         Remedy::AddPreStopHook { .. } => {
-            // Upstream ignores the advised policies, so its own rollout adds the hook.
+            // Adding the hook starts a rollout. Upstream ignores the advised policies, so under
+            // upstream that rollout has the current outcome.
             let outcomes = match manager {
                 Manager::Upstream => &forecast.outcomes,
                 _ => &forecast.with_policies,
@@ -159,9 +169,6 @@ fn annotation(
                     ". Set the timeout of your drains to at least {}",
                     age(seconds)
                 );
-            }
-            PolicyChange::Surge if when == CapacityCondition::WithCapacity => {
-                text += ". On a full cluster, rollouts then wait for capacity";
             }
             PolicyChange::RollInPlace => text += ". A rollout then stops each old group first",
             _ => {}

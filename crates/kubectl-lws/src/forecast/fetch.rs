@@ -96,7 +96,7 @@ pub async fn sets(
     Ok(sets)
 }
 
-/// Reads the objects on which the forecasts of `sets` depend. A list that is forbidden is omitted.
+/// Reads the objects on which the forecasts of `sets` depend. Omits a list that fails or times out.
 ///
 /// # Errors
 /// Fails if the pods of the sets or the schema of the CRD cannot be read.

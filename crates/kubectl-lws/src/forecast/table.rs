@@ -2,7 +2,8 @@
 
 use lws_core::forecast::{Forecast, NoForecast};
 
-use super::render::{self, Page, brief, with_arrow};
+use super::outcome::{brief, describe, style, with_arrow};
+use super::render::{self, Page};
 use super::{Entry, Manager, Prediction, Report};
 use crate::cluster::Kind;
 use crate::output::{Cell, Colors, Table, age};
@@ -42,7 +43,7 @@ pub fn list(report: &Report, with_namespace: bool, width: usize, colors: Colors)
                 for (_, now, with_policies) in render::events(forecast) {
                     let text = with_arrow(brief(now), now, with_policies, report.manager);
                     depends_on_capacity |= text.contains(" / ");
-                    row.push(Cell::styled(render::style(now), text));
+                    row.push(Cell::styled(style(now), text));
                 }
             }
             Prediction::NoForecast(reason) => {
@@ -92,8 +93,8 @@ pub fn drain(report: &Report, nodes: &[String], width: usize, colors: Colors) ->
 
 fn drain_result(forecast: &Forecast, manager: Manager) -> Cell {
     let (now, with_policies) = (&forecast.outcomes.drain, &forecast.with_policies.drain);
-    let text = with_arrow(render::describe(now), now, with_policies, manager);
-    Cell::styled(render::style(now), text)
+    let text = with_arrow(describe(now), now, with_policies, manager);
+    Cell::styled(style(now), text)
 }
 
 fn name(entry: &Entry) -> String {

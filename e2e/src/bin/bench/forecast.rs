@@ -48,7 +48,7 @@ pub fn measure(
     cluster.progress.report("forecast: nodes");
     create_idle_nodes(&env, nodes - used_nodes - 1)?;
     // Kubernetes untaints new nodes in order, so this also waits for the idle ones.
-    Pool::create(&env, "spare", 1)?;
+    Pool::create(&env, "free", 1)?;
 
     let start = Instant::now();
     env.target().kubectl(&["get", "nodes", "-ojson"])?;

@@ -411,6 +411,7 @@ fn deadline(
     let lacking_since = shortage.unschedulable_since.or(shortage.over_quota_since)?;
     let start = match round_start {
         None => partially_scheduled_since(group.members(), lacking_since),
+        // The leader took some of the freed nodes, so count from when it began to wait for them.
         Some(round_start) if leader.conditions.scheduled_at() >= Some(round_start) => {
             leader_requested_at(leader, &set.lws, lacking_since)
         }

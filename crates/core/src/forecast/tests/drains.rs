@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::forecast::NoForecast;
-use crate::forecast::PredictedOutcome::MayLoseCapacity;
+use crate::forecast::PredictedOutcome::{MayBeDown, MayLoseCapacity};
 
 impl Fixture {
     /// Returns the outcome of draining `nodes` for this set and for each of the `others`.
@@ -100,5 +100,16 @@ fn evicted_pod_of_another_workload_can_take_the_free_nodes() {
             "spec": merged(pod_spec(8), json!({"nodeName": "node-0"})),
         }));
         assert_eq!(fixture.drain(&[], &["node-0"]), [Ok(expected)]);
+    }
+}
+
+#[test]
+fn drain_beside_the_surge_group_of_a_rollout_can_stop_the_model() {
+    // Both groups have the same revision, and group 0 is still loading.
+    let mut fixture = Fixture::lws(&format!("replicas: 2, {WAIT}, {SURGE}")).with_nodes(2, "");
+    fixture.object["spec"]["replicas"] = json!(1);
+    fixture.make_unready(0);
+    for node in ["node-0", "node-2"] {
+        assert_eq!(fixture.drain(&[], &[node]), [Ok(MayBeDown)], "{node}");
     }
 }
