@@ -20276,7 +20276,7 @@ spec:
         - --zap-log-level=2
         command:
         - /manager
-        image: localhost/lws:v0.9.0
+        image: localhost/lws:v1.0.0-lws.1
         imagePullPolicy: IfNotPresent
         livenessProbe:
           httpGet:

@@ -15,4 +15,4 @@ generatorOptions:
 images:
 - name: controller
   newName: localhost/lws
-  newTag: v0.9.0
+  newTag: v1.0.0-lws.1
