@@ -11,6 +11,7 @@ mod capacity {
     mod reclaims;
     mod role_limits;
     mod rollouts;
+    mod shared_racks;
     mod waiting;
 }
 

@@ -9,7 +9,7 @@ use anyhow::{Context, Result, bail};
 use k8s_openapi::api::core::v1::PersistentVolume;
 use kube::api::{Api, PostParams};
 use lws_api::names::{ds_label, label};
-use lws_e2e::fixtures::examples::{GANGS, ONE_RACK, apply, delete, examples_dir};
+use lws_e2e::fixtures::examples::{GANGS, ONE_RACK, SHARED_RACK, apply, delete, examples_dir};
 use lws_e2e::{Kind, NamespaceState, Object, TestContext, on_shared_cluster};
 use serde_json::json;
 
@@ -35,10 +35,11 @@ const CONCURRENT: [(&str, &str); 7] = [
     ("rollout-strategies/surge.yaml", "no-gap"),
 ];
 /// Examples that share a name or need the same nodes, and so run sequentially.
-const SEQUENTIAL: [(&str, &str); 5] = [
+const SEQUENTIAL: [(&str, &str); 6] = [
     ("exclusive-placement/groups.yaml", "rack-each"),
     ("exclusive-placement/subgroups.yaml", "rack-halves"),
     ("hash/autoscaled.yaml", "llm"),
+    (SHARED_RACK, "shared-rack"),
     ("vllm/expert-parallel.yaml", "vllm-ep"),
     ("vllm/production.yaml", "vllm"),
 ];
