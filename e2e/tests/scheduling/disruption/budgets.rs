@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::Api;
@@ -16,10 +16,13 @@ use lws_e2e::{
     on_shared_cluster, standalone_pod, wait_for,
 };
 use serde_json::{Value, json};
+use tokio::time::timeout;
 
 /// Many runs share two cores.
 const TIMEOUT: Duration = Duration::from_secs(240);
-/// Longer than the interval at which `kubectl drain` retries.
+/// The interval at which `kubectl drain` retries.
+const DRAIN_RETRY: Duration = Duration::from_secs(5);
+/// Longer than [`DRAIN_RETRY`].
 const RETRY_INTERVAL: Duration = Duration::from_secs(6);
 /// The pod label with the name of the set, whatever its kind.
 const SET: &str = "set";
@@ -133,9 +136,48 @@ impl Set {
         Ok(())
     }
 
-    async fn drain(self, ctx: &TestContext, node: &str) -> Result<String> {
-        let pods = format!("--pod-selector={SET}={}", self.name());
-        ctx.kubectl(&["drain", node, &pods, "--timeout=240s"]).await
+    /// Drains the set's pods from a node with kubectl.
+    ///
+    /// kubectl evicts by name, and the eviction of a worker evicts its leader too. So a slow
+    /// eviction of an Ordinal leader could hit that leader's replacement. kubectl therefore evicts
+    /// only the workers of an Ordinal set, and the remaining leaders are evicted by UID.
+    async fn drain(self, ctx: &TestContext, node: &str) -> Result<()> {
+        let mut pods = format!("--pod-selector={SET}={}", self.name());
+        if self.shape == Shape::Ordinal {
+            pods = format!("{pods},{}!=0", label::WORKER_INDEX);
+        }
+        ctx.kubectl(&["drain", node, &pods, "--timeout=240s"])
+            .await?;
+        self.evict_by_uid(ctx, node).await
+    }
+
+    /// Evicts all of the set's pods on a cordoned node at once, and waits until they are gone.
+    async fn evict_by_uid(self, ctx: &TestContext, node: &str) -> Result<()> {
+        let mut pods: Vec<Object> = ctx.state().all(Kind::Pod).cloned().collect();
+        pods.retain(|pod| self.has(pod) && pod.str_at("/spec/nodeName") == node);
+        let evictions = try_join_all(pods.iter().map(|pod| evict_until_gone(ctx, pod)));
+        let outcome = timeout(TIMEOUT, evictions).await;
+        outcome.with_context(|| format!("{} still has pods on {node}", self.name()))??;
+        Ok(())
+    }
+}
+
+/// Repeats the eviction of a pod until the pod is gone, as a drain does. The UID precondition keeps
+/// a slow request from deleting a replacement that has the same name.
+async fn evict_until_gone(ctx: &TestContext, pod: &Object) -> Result<()> {
+    let options = json!({"preconditions": {"uid": pod.uid()}});
+    let is_gone = |state: &NamespaceState| state.all(Kind::Pod).all(|it| it.uid() != pod.uid());
+    loop {
+        let code = ctx.evict(pod.name(), options.clone()).await?;
+        ensure!(
+            matches!(code, 201 | 404 | 409 | 429),
+            "{}: {code}",
+            pod.name()
+        );
+        let removal = ctx.wait_for_within(DRAIN_RETRY, "the pod is gone", is_gone);
+        if removal.await.is_ok() {
+            return Ok(());
+        }
     }
 }
 
@@ -297,7 +339,8 @@ async fn groups_whose_workers_were_replaced_during_an_outage_are_recreated_in_se
         ctx.wait_for_steady_state().await?;
         let since = ctx.history_position();
 
-        let drains = try_join_all(sets.iter().map(|set| set.drain(ctx, &old[0])));
+        // The controller evicts these groups too, so an eviction by name could hit a replacement.
+        let drains = try_join_all(sets.iter().map(|set| set.evict_by_uid(ctx, &old[0])));
         let outage = async {
             tokio::time::sleep(RETRY_INTERVAL).await;
             assign_lease(ctx, "", 1).await
