@@ -14,6 +14,7 @@ use lws_e2e::fixtures::capacity::{
     wait_for_only, wait_for_unschedulable,
 };
 use lws_e2e::{DsBuilder, GPU, Kind, LwsBuilder, Object, Shape, TestContext, on_shared_cluster};
+use lws_testenv::START_AFTER;
 use serde_json::json;
 use tokio::time::sleep;
 
@@ -137,8 +138,20 @@ async fn paused_rollout_keeps_partially_scheduled_groups(
     Ok(())
 }
 
+/// If an old Ordinal group is down and may be updated, lws removes the waiting surge groups and
+/// updates that group on its own nodes. So a partition keeps group 0, which crashes, on the old
+/// revision. Its leader starts slowly, so that the controller always sees the group down.
 async fn group_recovers_while_surge_groups_wait(ctx: &TestContext, shape: Shape) -> Result<()> {
-    start_rollout_that_needs_larger_nodes(ctx, shape, 2, 0).await?;
+    let configure = |lws: LwsBuilder| {
+        let lws = lws.max_unavailable(0);
+        if shape != Shape::Ordinal {
+            return lws;
+        }
+        let slow = json!({"metadata": {"annotations": {START_AFTER: "3s"}}});
+        lws.spec(json!({"rolloutStrategy": {"rollingUpdateConfiguration": {"partition": 1}}}))
+            .group(json!({"leaderTemplate": slow}))
+    };
+    start_rollout_that_needs_larger_nodes(ctx, shape, 2, configure).await?;
     wait_for_unschedulable(ctx, 2).await?;
     sleep(WAIT).await;
     crashed_group_recovers(ctx).await

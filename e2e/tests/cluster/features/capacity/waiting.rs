@@ -17,7 +17,7 @@ async fn new_groups_wait_in_a_queue_and_say_so_but_a_crashed_one_does_not() -> R
 
 async fn new_groups_wait_at_the_gate(ctx: &TestContext, shape: Shape) -> Result<()> {
     const REASON: &str = "rollout starts at most";
-    start_rollout_that_needs_larger_nodes(ctx, shape, 6, 1).await?;
+    start_rollout_that_needs_larger_nodes(ctx, shape, 6, |lws| lws.max_unavailable(1)).await?;
     ctx.wait_for_event("Warning", "GroupUnschedulable", "")
         .await?;
     ctx.wait_for_steady_state().await?;
