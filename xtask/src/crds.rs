@@ -1,5 +1,5 @@
-//! `cargo xtask crds`: generates or checks the CRDs in `crds/` and in the chart, or regenerates the
-//! Kubernetes schemas that they embed.
+//! `cargo xtask crds`: generates or checks the CRDs in `crds/` and in the chart, and the Kustomize
+//! component for users' overlays. It also regenerates the Kubernetes schemas that the CRDs embed.
 
 use std::path::PathBuf;
 
@@ -9,6 +9,7 @@ use serde_json::Value;
 use crate::generated::{self, Files};
 
 mod fragments;
+mod kustomize;
 
 /// Arguments of `cargo xtask crds`.
 #[derive(clap::Args)]
@@ -37,13 +38,14 @@ pub fn check_committed() -> Result<()> {
     generated::check(crds()?, "crds")
 }
 
-/// Generates the CRD files, their kustomization and their copies in the chart.
+/// Generates the CRD files, their kustomization, their copies in the chart and the component.
 fn crds() -> Result<Files> {
-    let mut files = Files::new();
+    let crds = lws_api::crd::all().context("a file in crates/api/schema is not JSON")?;
+    let mut files = kustomize::files(&crds)?;
     let mut kustomization = String::from(
         "apiVersion: kustomize.config.k8s.io/v1beta1\nkind: Kustomization\nresources:\n",
     );
-    for crd in lws_api::crd::all().context("a file in crates/api/schema is not JSON")? {
+    for crd in crds {
         kustomization.push_str(&format!("- {}\n", crd.file));
         for dir in ["crds", "charts/lws/crds"] {
             files.push((format!("{dir}/{}", crd.file), yaml(&crd.definition)?));

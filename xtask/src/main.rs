@@ -40,7 +40,7 @@ enum Command {
     Bench(bench::Arguments),
     /// Starts, stops and shows local clusters.
     Cluster(cluster::Arguments),
-    /// Writes the CRDs into crds/, or checks that they are up to date.
+    /// Writes the CRDs and the Kustomize component, or checks that they are up to date.
     Crds(crds::Arguments),
     /// Renders manifests.yaml and the chart's RBAC rules, or checks that they are up to date.
     Manifests(manifests::Arguments),
