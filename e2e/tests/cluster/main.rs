@@ -91,6 +91,7 @@ mod packaging {
     mod deploy;
     mod image;
     mod kustomize;
+    mod kustomize_component;
     mod monitoring;
 }
 

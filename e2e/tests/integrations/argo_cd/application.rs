@@ -1,4 +1,4 @@
-//! The Application of the guide "Argo CD and Flux" under a real Argo CD.
+//! The Application of the guide "Argo CD, Flux and Kustomize" under a real Argo CD.
 //!
 //! Its repository has the set `llm`, with two groups of two pods, and a ConfigMap in a later sync
 //! wave. Both kinds of set go through the same steps at once.
