@@ -18,40 +18,44 @@ const NAME: &str = "single";
 pub const RESOURCE: &str = "lws/single";
 /// The name of its leader.
 const LEADER: &str = "single-0";
+/// The heading of the remedies, which end a forecast.
+const REMEDIES: &str = "To improve this:";
 
-/// Creates a set without policies, and runs the command that its forecast prints.
+/// Creates a set without policies, and runs the command that its forecast prints. Only that first
+/// forecast is shown with its remedies.
 pub fn prepare(
     target: &Target,
     plugin: &Path,
     manager: &Manager,
     interrupt: &Interrupt,
 ) -> Result<()> {
-    let show_forecast_when = |condition: &str| -> Result<String> {
+    let forecast_when = |condition: &str| -> Result<String> {
         let field = format!(r#".status.conditions[?(@.type=="{condition}")].status"#);
         let path = format!("-ojsonpath={{.status.state}} {{{field}}}");
         let description = format!("{NAME} is {condition}");
         wait_until(manager, interrupt, &description, || {
             Ok(target.kubectl(&["get", RESOURCE, &path])?.trim() == "Available True")
         })?;
-        let mut command = plugin_command(target, plugin, &["forecast", NAME]);
-        let forecast = repository::output(&mut command)?;
-        print!("\n$ kubectl lws forecast {NAME}\n{forecast}");
-        Ok(forecast)
+        repository::output(&mut plugin_command(target, plugin, &["forecast", NAME]))
     };
 
     println!("{RESOURCE} has one group of two pods, and no policies.");
     target.apply(&[set()])?;
-    let forecast = show_forecast_when("Available")?;
+    let forecast = forecast_when("Available")?;
+    print!("\n$ kubectl lws forecast {NAME}\n{forecast}");
 
     let command = annotate_command(&forecast).context("the forecast recommends no annotation")?;
-    println!("\n$ {command}");
+    println!("\n$ kubectl annotate {RESOURCE} …   # the command that the forecast printed");
     let setup = exports(target.kubeconfig(), &[target.kubectl_path(), plugin]).join("\n");
     repository::run(
         Command::new("sh")
             .arg("-c")
             .arg(format!("{setup}\n{command}")),
     )?;
-    show_forecast_when("DisruptionProtected")?;
+
+    let forecast = forecast_when("DisruptionProtected")?;
+    let outcomes = forecast.split(REMEDIES).next().unwrap_or_default();
+    println!("\n$ kubectl lws forecast {NAME}\n{outcomes}…");
     Ok(())
 }
 
@@ -93,16 +97,19 @@ pub fn evict_leader(target: &Target, manager: &Manager, interrupt: &Interrupt) -
 
 fn set() -> Value {
     let probe = json!({"httpGet": {"port": 80}, "periodSeconds": 1});
-    let pod = json!({
+    let leader = json!({
         // Fake nodes run no probes. There, this stands for the time to load the model.
         "metadata": {"annotations": {START_AFTER: "2s"}},
         "spec": {"containers": [{"name": "nginx", "image": "nginx:1.27", "readinessProbe": probe}]},
     });
+    // The worker has no probe. Otherwise the forecast would warn that workers may take requests.
+    let worker = json!({"spec": {"containers": [{"name": "nginx", "image": "nginx:1.27"}]}});
+    let group = json!({"size": 2, "leaderTemplate": leader, "workerTemplate": worker});
     json!({
         "apiVersion": "leaderworkerset.x-k8s.io/v1",
         "kind": "LeaderWorkerSet",
         "metadata": {"name": NAME},
-        "spec": {"replicas": 1, "leaderWorkerTemplate": {"size": 2, "workerTemplate": pod}},
+        "spec": {"replicas": 1, "leaderWorkerTemplate": group},
     })
 }
 

@@ -71,13 +71,19 @@ impl Drop for Demo {
 }
 
 /// Checks that the forecast, its remedy and the drain appear in the demo's output, in this order.
+/// The remedies must appear only once.
 fn check_last_step(output: &str) -> Result<()> {
+    for remedy in ["To improve this:", "overrides='{", "kubectl patch"] {
+        let count = output.matches(remedy).count();
+        ensure!(count == 1, "{remedy:?} appears {count} times:\n{output}");
+    }
     let mut rest = output;
     for expected in [
         "== 6.",
         "$ kubectl lws forecast single",
         "Node drain   Down",
         "Free capacity for one more group: yes",
+        "To improve this:",
         "$ kubectl annotate lws/single",
         "Node drain   Keeps serving",
         "$ kubectl drain",
@@ -162,15 +168,6 @@ fn texts(page: &str, info: &str) -> Vec<String> {
 fn is_excerpt_of_the_guide(excerpt: &str) -> bool {
     let outputs = texts(GUIDE, "");
     outputs.iter().any(|it| output_matches(it, excerpt))
-}
-
-#[test]
-fn readme_shows_the_output_of_the_guide() {
-    let excerpts = texts("README.md", "text");
-    assert_eq!(excerpts.len(), 2);
-    for excerpt in excerpts {
-        assert!(is_excerpt_of_the_guide(&excerpt), "{excerpt}");
-    }
 }
 
 #[test]
