@@ -295,7 +295,14 @@ fn every_copy_of_the_recommended_policies_is_current() {
             copies += 1;
         }
     }
-    assert!(copies >= 10, "only {copies} copies were found");
+    assert!(copies >= 9, "only {copies} copies were found");
+
+    // The README shows the recommended policies as the only fields of a partial spec.
+    let readme = read(&root.join("README.md"));
+    let (_, rest) = readme.split_once("```yaml\nspec:\n").unwrap();
+    let (fields, _) = rest.split_once("```").unwrap();
+    let partial = parse(&format!("spec:\n{fields}"));
+    assert_eq!(partial["spec"], with_capacity, "README.md");
 
     // These examples have the recommended policies directly in their spec, among other settings.
     for (file, policies) in [

@@ -1,12 +1,17 @@
-//! Each claim of the README holds for `examples/keep-serving/policies.yaml`.
+//! The manifest in the README works as shown, and each claim about the policies holds for
+//! `examples/keep-serving/policies.yaml`.
 //!
-//! The tests shorten its times and give its pods their own nodes, each of which fits one pod.
+//! The tests shorten that example's times and give its pods their own nodes, each of which fits one
+//! pod. `operations/plugin_forecast.rs` checks the README's forecast.
 //! Fixtures and terms are defined in [`lws_e2e`].
 
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
-use lws_e2e::fixtures::readme::{GPUS, SIZE, in_pool, manifest, with_image};
+use lws_e2e::fixtures::readme::{
+    GPUS, SIZE, apply_without_warning, block, in_pool, manifest, run_shown_set, with_image,
+};
+use lws_e2e::fixtures::tutorial::output_matches;
 use lws_e2e::{GPU, GpuSource, Kind, Object, TestContext, on_shared_cluster};
 use lws_testenv::MANUAL_STATUS;
 use serde_json::{Value, json};
@@ -68,6 +73,44 @@ fn ensure_no_gap(ctx: &TestContext, since: usize) -> Result<()> {
     let fewest = ctx.state().fewest_whole_groups(since, |_| true);
     ensure!(fewest > 0, "no group served for a while");
     Ok(())
+}
+
+#[tokio::test]
+async fn shown_manifest_creates_the_shown_pods_and_recreates_them_together() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        run_shown_set(ctx).await?;
+        let pods = ctx.kubectl_line("get pods").await?;
+        ensure!(output_matches(&pods, &block("NAME ")?), "{pods}");
+
+        let old = ctx.state().pod_uids("my-model");
+        ctx.kubectl_line("delete pod my-model-0-1 --wait=false")
+            .await?;
+        ctx.wait_for_replacement("my-model", 0, &old).await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn shown_policies_restart_no_pod_and_remove_the_predicted_outages() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let mut set = run_shown_set(ctx).await?;
+        let before = ctx.state().pod_uids("my-model");
+
+        let policies: Value = serde_saphyr::from_str(&block("spec:")?)?;
+        json_patch::merge(&mut set, &policies);
+        apply_without_warning(ctx, &set).await?;
+        ctx.wait_for_condition("my-model", "DisruptionProtected")
+            .await?;
+        ctx.wait_for_steady_state().await?;
+        assert_eq!(ctx.state().pod_uids("my-model"), before);
+
+        let forecast = ctx.plugin(&["forecast", "my-model"]).await?;
+        for outcome in ["Node drain Keeps serving:", "Rollout Keeps serving:"] {
+            ensure!(forecast.mentions(outcome), "{forecast:?}");
+        }
+        Ok(())
+    })
+    .await
 }
 
 #[tokio::test]

@@ -8,10 +8,11 @@ use anyhow::{Context, Result, ensure};
 use lws_api::names::annotation::EXCLUSIVE_TOPOLOGY;
 use lws_api::names::label;
 use lws_e2e::fixtures::lease::holder;
+use lws_e2e::fixtures::readme::{block, run_shown_set};
 use lws_e2e::fixtures::takeover::{NAMESPACE, RECORDED_LWS, restore};
 use lws_e2e::{
-    CommandOutput, DsBuilder, GpuSource, LwsBuilder, Object, TestContext, on_own_cluster_in,
-    on_shared_cluster, wait_for,
+    CommandOutput, DsBuilder, GpuSource, LwsBuilder, Object, TestContext, on_own_cluster,
+    on_own_cluster_in, on_shared_cluster, wait_for,
 };
 use serde_json::{Value, json};
 use tokio::process::Command;
@@ -536,6 +537,34 @@ async fn forecast_recognizes_a_stopped_manager_and_upstream() -> Result<()> {
         ensure!(output.success, "{output:?}");
         ensure!(output.mentions(" -> "), "{output:?}");
         assert_eq!(ctx.kubectl_line(versions).await?, before);
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn readme_shows_the_forecast_of_its_manifest_under_upstream() -> Result<()> {
+    on_own_cluster("readme", async |ctx| {
+        run_shown_set(ctx).await?;
+        ctx.env().terminate_manager()?;
+
+        // The model now seems to have loaded in 10 minutes.
+        let patch = json!({"status": {"conditions": [
+            {"type": "PodScheduled", "lastTransitionTime": "2020-01-01T00:00:00Z"},
+            {"type": "Ready", "lastTransitionTime": "2020-01-01T00:10:00Z"},
+        ]}});
+        let pods = ctx.state().pod_uids("my-model");
+        for pod in pods.keys() {
+            ctx.kubectl_line(&format!("patch pod {pod} --subresource=status -p {patch}"))
+                .await?;
+        }
+        remove_policies_from_the_crd(ctx).await?;
+
+        let first_words = "The upstream controller";
+        let output = wait_for_output(ctx, &["my-model"], "", first_words).await?;
+        let shown = block(first_words)?;
+        let start = shown.trim_end_matches("…\n");
+        ensure!(output.stdout.starts_with(start), "{}", output.stdout);
         Ok(())
     })
     .await
