@@ -4,6 +4,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
+    app.kubernetes.io/version: v1.0.0-lws.1
     control-plane: controller-manager
   name: lws-system
 ---
@@ -16,6 +17,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
+    app.kubernetes.io/version: v1.0.0-lws.1
   name: disaggregatedsetrolescalers.disaggregatedset.x-k8s.io
 spec:
   group: disaggregatedset.x-k8s.io
@@ -152,6 +154,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
+    app.kubernetes.io/version: v1.0.0-lws.1
   name: disaggregatedsets.disaggregatedset.x-k8s.io
 spec:
   group: disaggregatedset.x-k8s.io
@@ -9898,6 +9901,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
+    app.kubernetes.io/version: v1.0.0-lws.1
   name: leaderworkersets.leaderworkerset.x-k8s.io
 spec:
   group: leaderworkerset.x-k8s.io
@@ -19551,6 +19555,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
+    app.kubernetes.io/version: v1.0.0-lws.1
   name: lws-controller-manager
   namespace: lws-system
 ---
@@ -19560,6 +19565,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
+    app.kubernetes.io/version: v1.0.0-lws.1
   name: lws-certificates-role
   namespace: lws-system
 rules:
@@ -19581,6 +19587,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
+    app.kubernetes.io/version: v1.0.0-lws.1
   name: lws-leader-election-role
   namespace: lws-system
 rules:
@@ -19608,6 +19615,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
+    app.kubernetes.io/version: v1.0.0-lws.1
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
   name: lws-disaggregatedset-admin-role
 rules:
@@ -19640,6 +19648,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
+    app.kubernetes.io/version: v1.0.0-lws.1
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
   name: lws-disaggregatedset-editor-role
 rules:
@@ -19678,6 +19687,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
+    app.kubernetes.io/version: v1.0.0-lws.1
     rbac.authorization.k8s.io/aggregate-to-view: "true"
   name: lws-disaggregatedset-viewer-role
 rules:
@@ -19710,6 +19720,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
+    app.kubernetes.io/version: v1.0.0-lws.1
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
   name: lws-leaderworkerset-admin-role
 rules:
@@ -19740,6 +19751,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
+    app.kubernetes.io/version: v1.0.0-lws.1
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
   name: lws-leaderworkerset-editor-role
 rules:
@@ -19776,6 +19788,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
+    app.kubernetes.io/version: v1.0.0-lws.1
     rbac.authorization.k8s.io/aggregate-to-view: "true"
   name: lws-leaderworkerset-viewer-role
 rules:
@@ -19806,6 +19819,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
+    app.kubernetes.io/version: v1.0.0-lws.1
   name: lws-manager-role
 rules:
 - apiGroups:
@@ -20052,6 +20066,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
+    app.kubernetes.io/version: v1.0.0-lws.1
   name: lws-metrics-reader
 rules:
 - nonResourceURLs:
@@ -20065,6 +20080,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
+    app.kubernetes.io/version: v1.0.0-lws.1
   name: lws-proxy-role
 rules:
 - apiGroups:
@@ -20086,6 +20102,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
+    app.kubernetes.io/version: v1.0.0-lws.1
   name: lws-certificates-rolebinding
   namespace: lws-system
 roleRef:
@@ -20103,6 +20120,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
+    app.kubernetes.io/version: v1.0.0-lws.1
   name: lws-leader-election-rolebinding
   namespace: lws-system
 roleRef:
@@ -20120,6 +20138,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
+    app.kubernetes.io/version: v1.0.0-lws.1
   name: lws-manager-rolebinding
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -20136,6 +20155,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
+    app.kubernetes.io/version: v1.0.0-lws.1
   name: lws-metrics-reader-rolebinding
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -20152,6 +20172,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
+    app.kubernetes.io/version: v1.0.0-lws.1
   name: lws-proxy-rolebinding
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -20176,6 +20197,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
+    app.kubernetes.io/version: v1.0.0-lws.1
   name: lws-manager-config
   namespace: lws-system
 ---
@@ -20185,6 +20207,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
+    app.kubernetes.io/version: v1.0.0-lws.1
   name: lws-webhook-server-cert
   namespace: lws-system
 ---
@@ -20194,6 +20217,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
+    app.kubernetes.io/version: v1.0.0-lws.1
     control-plane: controller-manager
   name: lws-controller-manager-metrics-service
   namespace: lws-system
@@ -20214,6 +20238,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
+    app.kubernetes.io/version: v1.0.0-lws.1
   name: lws-webhook-service
   namespace: lws-system
 spec:
@@ -20232,6 +20257,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
+    app.kubernetes.io/version: v1.0.0-lws.1
     control-plane: controller-manager
   name: lws-controller-manager
   namespace: lws-system
@@ -20339,6 +20365,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
+    app.kubernetes.io/version: v1.0.0-lws.1
   name: lws-controller-manager
   namespace: lws-system
 spec:
@@ -20356,6 +20383,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
+    app.kubernetes.io/version: v1.0.0-lws.1
   name: lws-mutating-webhook-configuration
 webhooks:
 - admissionReviewVersions:
@@ -20462,6 +20490,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
+    app.kubernetes.io/version: v1.0.0-lws.1
   name: lws-validating-webhook-configuration
 webhooks:
 - admissionReviewVersions:
@@ -20515,25 +20544,19 @@ webhooks:
       path: /validate-apps-v1-workload
   failurePolicy: Fail
   matchConditions:
-  - expression: 'request.kind.kind != ''Scale'' ? [object, oldObject].exists(it, it.metadata.?labels[?''leaderworkerset.sigs.k8s.io/name''].hasValue())
-      : request.resource.group != ''apps'' ? request.name.matches(''-[0-9]+-[0-9a-f]{8}-'')
-      : oldObject.?status.?selector.orValue('''').startsWith(''leaderworkerset.sigs.k8s.io/group-index='')
-      || oldObject.?status.?selector.orValue('''') == ''leaderworkerset.sigs.k8s.io/name=''
-      + request.name + '',leaderworkerset.sigs.k8s.io/worker-index=0'''
-    name: belongs-to-a-set
   - expression: object.?spec.?replicas.orValue(0) != oldObject.?spec.?replicas.orValue(0)
-      || (request.kind.kind != 'Scale' && object.spec.template != oldObject.spec.template)
+      || object.spec.template != oldObject.spec.template
     name: template-or-replicas-changed
   - expression: '!has(object.metadata.deletionTimestamp)'
     name: not-terminating
-  - expression: request.kind.kind == 'Scale' || object.metadata.?ownerReferences.orValue([]).exists(owner,
-      owner.kind in ['LeaderWorkerSet', 'Pod']) || (request.options.?fieldManager.orValue('')
+  - expression: object.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind
+      in ['LeaderWorkerSet', 'Pod']) || (request.options.?fieldManager.orValue('')
       != '' && oldObject.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind
       in ['LeaderWorkerSet', 'Pod']))
     name: runs-groups
   - expression: '!request.userInfo.username.startsWith(''system:serviceaccount:lws-system:'')
-      || request.kind.kind == ''Scale'' || (object.spec.template != oldObject.spec.template
-      && (request.options.?fieldManager.orValue('''') != ''lws'' || object.metadata.?labels[?''leaderworkerset.sigs.k8s.io/template-revision-hash'']
+      || (object.spec.template != oldObject.spec.template && (request.options.?fieldManager.orValue('''')
+      != ''lws'' || object.metadata.?labels[?''leaderworkerset.sigs.k8s.io/template-revision-hash'']
       == oldObject.metadata.?labels[?''leaderworkerset.sigs.k8s.io/template-revision-hash'']
       || object.spec.?strategy.?type.orValue('''') == ''Recreate'' || (object.spec.?updateStrategy.?type.orValue('''')
       == ''RollingUpdate'' && object.spec.updateStrategy.?rollingUpdate.?partition.orValue(0)
@@ -20541,6 +20564,10 @@ webhooks:
       < int(object.metadata.?annotations[?''leaderworkerset.sigs.k8s.io/replicas''].orValue(''0'')))))'
     name: not-a-paced-rollout
   name: vworkload.kb.io
+  objectSelector:
+    matchExpressions:
+    - key: leaderworkerset.sigs.k8s.io/name
+      operator: Exists
   rules:
   - apiGroups:
     - apps
@@ -20551,9 +20578,52 @@ webhooks:
     resources:
     - statefulsets
     - deployments
+    scope: '*'
+  sideEffects: None
+- admissionReviewVersions:
+  - v1
+  clientConfig:
+    service:
+      name: lws-webhook-service
+      namespace: lws-system
+      path: /validate-apps-v1-workload
+  failurePolicy: Ignore
+  matchConditions:
+  - expression: oldObject.?status.?selector.orValue('').startsWith('leaderworkerset.sigs.k8s.io/group-index=')
+      || oldObject.?status.?selector.orValue('') == 'leaderworkerset.sigs.k8s.io/name='
+      + request.name + ',leaderworkerset.sigs.k8s.io/worker-index=0'
+    name: selects-pods-of-a-set
+  - expression: object.?spec.?replicas.orValue(0) != oldObject.?spec.?replicas.orValue(0)
+    name: replicas-changed
+  name: vworkloadscale.kb.io
+  rules:
+  - apiGroups:
+    - apps
+    apiVersions:
+    - v1
+    operations:
+    - UPDATE
+    resources:
     - statefulsets/scale
     - deployments/scale
     scope: '*'
+  sideEffects: None
+  timeoutSeconds: 5
+- admissionReviewVersions:
+  - v1
+  clientConfig:
+    service:
+      name: lws-webhook-service
+      namespace: lws-system
+      path: /validate-apps-v1-workload
+  failurePolicy: Fail
+  matchConditions:
+  - expression: request.name.matches('-[0-9]+-[0-9a-f]{8}-')
+    name: named-like-a-role
+  - expression: object.?spec.?replicas.orValue(0) != oldObject.?spec.?replicas.orValue(0)
+    name: replicas-changed
+  name: vleaderworkersetscale.kb.io
+  rules:
   - apiGroups:
     - leaderworkerset.x-k8s.io
     apiVersions:

@@ -87,7 +87,7 @@ service:
   # The port on which the manager serves the webhooks.
   port: 9443
 webhook:
-  # The timeout of all webhooks except the eviction webhook, whose timeout is 5 seconds.
+  # The timeout of the webhooks. veviction.kb.io and vworkloadscale.kb.io always use 5 seconds.
   timeoutSeconds: 10
   # Limits all webhooks to these namespaces. Sets and their pods cannot be created elsewhere.
   namespaces: []

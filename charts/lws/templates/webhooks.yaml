@@ -117,8 +117,9 @@ webhooks:
   timeoutSeconds: {{ include "lws.webhookTimeout" . }}
   {{- include "lws.namespaceSelector" . }}
 # Denies changes to pod templates that would replace groups outside the rollout limits, and changes
-# to the replicas of a set's children. It fails closed, because no pod of a group can be created
-# while the manager is down.
+# to the replicas of a set's StatefulSets and Deployment. It fails closed, because no pod of a group
+# can be created while the manager is down. The selector matches if the old or the new object has
+# the label, so other workloads never depend on lws.
 - name: vworkload.kb.io
   admissionReviewVersions: [v1]
   clientConfig:
@@ -127,26 +128,17 @@ webhooks:
       namespace: {{ .Release.Namespace }}
       path: /validate-apps-v1-workload
   failurePolicy: Fail
+  objectSelector:
+    matchExpressions:
+    - {key: leaderworkerset.sigs.k8s.io/name, operator: Exists}
   matchConditions:
-  # A Scale has no labels, so an objectSelector cannot do this. The Scale of a workload is
-  # recognized by its pod selector, and that of a DisaggregatedSet's child by its name.
-  - name: belongs-to-a-set
-    expression: >-
-      request.kind.kind != 'Scale'
-      ? [object, oldObject].exists(it, it.metadata.?labels[?'leaderworkerset.sigs.k8s.io/name'].hasValue())
-      : request.resource.group != 'apps'
-      ? request.name.matches('-[0-9]+-[0-9a-f]{8}-')
-      : oldObject.?status.?selector.orValue('').startsWith('leaderworkerset.sigs.k8s.io/group-index=') ||
-      oldObject.?status.?selector.orValue('') ==
-      'leaderworkerset.sigs.k8s.io/name=' + request.name + ',leaderworkerset.sigs.k8s.io/worker-index=0'
   - name: template-or-replicas-changed
     expression: >-
       object.?spec.?replicas.orValue(0) != oldObject.?spec.?replicas.orValue(0) ||
-      (request.kind.kind != 'Scale' && object.spec.template != oldObject.spec.template)
+      object.spec.template != oldObject.spec.template
   - {name: not-terminating, expression: '!has(object.metadata.deletionTimestamp)'}
   - name: runs-groups
     expression: >-
-      request.kind.kind == 'Scale' ||
       object.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind in ['LeaderWorkerSet', 'Pod']) ||
       (request.options.?fieldManager.orValue('') != '' &&
       oldObject.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind in ['LeaderWorkerSet', 'Pod']))
@@ -155,7 +147,6 @@ webhooks:
   - name: not-a-paced-rollout
     expression: >-
       !request.userInfo.username.startsWith('system:serviceaccount:{{ .Release.Namespace }}:') ||
-      request.kind.kind == 'Scale' ||
       (object.spec.template != oldObject.spec.template &&
       (request.options.?fieldManager.orValue('') != 'lws' ||
       object.metadata.?labels[?'leaderworkerset.sigs.k8s.io/template-revision-hash'] ==
@@ -166,7 +157,48 @@ webhooks:
       object.spec.updateStrategy.?rollingUpdate.?partition.orValue(0) <
       int(object.metadata.?annotations[?'leaderworkerset.sigs.k8s.io/replicas'].orValue('0')))))
   rules:
-  - {apiGroups: [apps], apiVersions: [v1], operations: [UPDATE], resources: [statefulsets, deployments, statefulsets/scale, deployments/scale], scope: '*'}
+  - {apiGroups: [apps], apiVersions: [v1], operations: [UPDATE], resources: [statefulsets, deployments], scope: '*'}
+  sideEffects: None
+  timeoutSeconds: {{ include "lws.webhookTimeout" . }}
+  {{- include "lws.namespaceSelector" . }}
+# Denies scaling a set's StatefulSets and Deployment through the scale subresource. A Scale has no
+# labels for an objectSelector to match, so this webhook fails open.
+- name: vworkloadscale.kb.io
+  admissionReviewVersions: [v1]
+  clientConfig:
+    service:
+      name: lws-webhook-service
+      namespace: {{ .Release.Namespace }}
+      path: /validate-apps-v1-workload
+  failurePolicy: Ignore
+  matchConditions:
+  - name: selects-pods-of-a-set
+    expression: >-
+      oldObject.?status.?selector.orValue('').startsWith('leaderworkerset.sigs.k8s.io/group-index=') ||
+      oldObject.?status.?selector.orValue('') ==
+      'leaderworkerset.sigs.k8s.io/name=' + request.name + ',leaderworkerset.sigs.k8s.io/worker-index=0'
+  - name: replicas-changed
+    expression: object.?spec.?replicas.orValue(0) != oldObject.?spec.?replicas.orValue(0)
+  rules:
+  - {apiGroups: [apps], apiVersions: [v1], operations: [UPDATE], resources: [statefulsets/scale, deployments/scale], scope: '*'}
+  sideEffects: None
+  timeoutSeconds: 5
+  {{- include "lws.namespaceSelector" . }}
+# Denies scaling a LeaderWorkerSet that belongs to a DisaggregatedSet. Other LeaderWorkerSets are
+# skipped by name, so that autoscalers can scale them while the manager is down.
+- name: vleaderworkersetscale.kb.io
+  admissionReviewVersions: [v1]
+  clientConfig:
+    service:
+      name: lws-webhook-service
+      namespace: {{ .Release.Namespace }}
+      path: /validate-apps-v1-workload
+  failurePolicy: Fail
+  matchConditions:
+  - {name: named-like-a-role, expression: "request.name.matches('-[0-9]+-[0-9a-f]{8}-')"}
+  - name: replicas-changed
+    expression: object.?spec.?replicas.orValue(0) != oldObject.?spec.?replicas.orValue(0)
+  rules:
   - {apiGroups: [leaderworkerset.x-k8s.io], apiVersions: [v1], operations: [UPDATE], resources: [leaderworkersets/scale], scope: '*'}
   sideEffects: None
   timeoutSeconds: {{ include "lws.webhookTimeout" . }}

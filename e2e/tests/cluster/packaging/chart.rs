@@ -616,8 +616,9 @@ fn configures_service_account_annotations_and_webhook_timeout() {
         (&chart_with("webhook.timeoutSeconds=7"), 7),
     ] {
         for hook in documents.webhooks() {
-            // The eviction webhook has a fixed timeout.
-            let expected = if hook["name"] == "veviction.kb.io" {
+            // The webhooks that can receive requests for unrelated objects have a fixed timeout.
+            let name = &hook["name"];
+            let expected = if name == "veviction.kb.io" || name == "vworkloadscale.kb.io" {
                 5
             } else {
                 seconds

@@ -17,6 +17,17 @@ fn chart() -> Documents {
     documents
 }
 
+/// Returns each way to install lws, with its name.
+fn installations() -> [(&'static str, Documents); 4] {
+    let kustomized = |directory| (directory, kustomize(&workspace_root().join(directory)));
+    [
+        ("charts/lws", chart()),
+        ("manifests.yaml", Documents::parse(&read("manifests.yaml"))),
+        kustomized("config/default"),
+        kustomized("config/minimal"),
+    ]
+}
+
 /// Indexes documents by kind and name, without tool-specific metadata and explicit defaults.
 fn normalize(documents: &Documents) -> BTreeMap<(String, String), Value> {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
@@ -82,7 +93,7 @@ fn chart_kustomization_and_manifests_are_equivalent() {
 }
 
 #[test]
-fn chart_and_image_versions_match_the_workspace() {
+fn chart_image_and_version_labels_match_the_workspace() {
     let version = env!("CARGO_PKG_VERSION");
     let chart = read_yaml("charts/lws/Chart.yaml");
     assert_eq!(chart["version"], version);
@@ -91,4 +102,58 @@ fn chart_and_image_versions_match_the_workspace() {
     let image = kustomized.container()["image"].as_str().unwrap().to_owned();
     assert!(image.ends_with(&format!(":v{version}")), "{image}");
     assert_eq!(template("lws", &[]).container()["image"], image);
+    for (name, documents) in installations() {
+        let labels = &documents.get("Deployment", "lws-controller-manager")["metadata"]["labels"];
+        let label = &labels["app.kubernetes.io/version"];
+        assert_eq!(*label, format!("v{version}"), "{name}");
+    }
+}
+
+#[test]
+fn webhooks_that_fail_closed_have_an_object_selector_or_match_only_our_kinds() {
+    let ours = [
+        json!(["leaderworkerset.x-k8s.io"]),
+        json!(["disaggregatedset.x-k8s.io"]),
+    ];
+    let selector = json!({"matchExpressions": [
+        {"key": "leaderworkerset.sigs.k8s.io/name", "operator": "Exists"},
+    ]});
+    for (name, documents) in installations() {
+        // A webhook without a failurePolicy fails closed.
+        let fail_closed: Vec<_> = documents
+            .webhooks()
+            .filter(|hook| hook["failurePolicy"] != "Ignore")
+            .collect();
+        assert!(!fail_closed.is_empty(), "{name}");
+        for hook in fail_closed {
+            let rules = hook["rules"].as_array().unwrap();
+            let only_our_kinds = rules.iter().all(|rule| ours.contains(&rule["apiGroups"]));
+            assert!(
+                only_our_kinds || hook["objectSelector"] == selector,
+                "{name}: {hook}"
+            );
+        }
+    }
+}
+
+#[test]
+fn security_policy_and_switch_back_guide_list_the_webhooks() {
+    let security = read("SECURITY.md");
+    let switch_back = read("docs/getting-started/switch-back.md");
+    let served_by_upstream = [
+        "mleaderworkerset.kb.io",
+        "vleaderworkerset.kb.io",
+        "vdisaggregatedset.kb.io",
+        "mpod.kb.io",
+    ];
+    for hook in chart().webhooks() {
+        let name = hook["name"].as_str().unwrap();
+        let policy = hook["failurePolicy"].as_str().unwrap();
+        let row = format!("| `{name}` | `{policy}` |");
+        assert!(security.contains(&row), "{row}");
+        assert!(
+            served_by_upstream.contains(&name) || switch_back.contains(name),
+            "{name}"
+        );
+    }
 }

@@ -343,8 +343,21 @@ fn webhooks_point_to_the_service() {
             "Validating",
             "vworkload.kb.io",
             "/validate-apps-v1-workload",
-            "apps/statefulsets,deployments,statefulsets/scale,deployments/scale \
-             leaderworkerset.x-k8s.io/leaderworkersets/scale",
+            "apps/statefulsets,deployments",
+            json!(["UPDATE"]),
+        ),
+        (
+            "Validating",
+            "vworkloadscale.kb.io",
+            "/validate-apps-v1-workload",
+            "apps/statefulsets/scale,deployments/scale",
+            json!(["UPDATE"]),
+        ),
+        (
+            "Validating",
+            "vleaderworkersetscale.kb.io",
+            "/validate-apps-v1-workload",
+            "leaderworkerset.x-k8s.io/leaderworkersets/scale",
             json!(["UPDATE"]),
         ),
         (
@@ -370,22 +383,23 @@ fn webhooks_point_to_the_service() {
         let service =
             json!({"name": "lws-webhook-service", "namespace": "lws-system", "path": path});
         assert_eq!(hook["clientConfig"], json!({"service": service}), "{name}");
-        let rules = resource.split(' ').map(|rule| {
-            let (group, resources) = rule.split_once('/').unwrap();
-            json!({
-                "apiGroups": [group], "apiVersions": ["v1"], "operations": operations,
-                "resources": Vec::from_iter(resources.split(',')), "scope": "*",
-            })
+        let (group, resources) = resource.split_once('/').unwrap();
+        let rule = json!({
+            "apiGroups": [group], "apiVersions": ["v1"], "operations": operations,
+            "resources": Vec::from_iter(resources.split(',')), "scope": "*",
         });
-        assert_eq!(hook["rules"], Value::from_iter(rules));
-        let is_optional = matches!(name, "mstatefulset.kb.io" | "mdisaggregatedset.kb.io");
+        assert_eq!(hook["rules"], json!([rule]));
+        let is_optional = matches!(
+            name,
+            "mstatefulset.kb.io" | "mdisaggregatedset.kb.io" | "vworkloadscale.kb.io"
+        );
         let policy = if is_optional { "Ignore" } else { "Fail" };
         assert_eq!(hook["failurePolicy"], policy);
         assert_eq!(hook["sideEffects"], "None");
         assert_eq!(hook["admissionReviewVersions"], json!(["v1"]));
         assert_eq!(
             hook.get("objectSelector").is_some(),
-            matches!(name, "mstatefulset.kb.io" | "mpod.kb.io")
+            matches!(name, "mstatefulset.kb.io" | "mpod.kb.io" | "vworkload.kb.io")
         );
     }
     let (eviction, others): (Vec<_>, Vec<_>) = default_overlay()

@@ -30,11 +30,11 @@ async fn restart_and_reencoded_revision_trigger_no_rollout() -> Result<()> {
 
         ctx.env().terminate_manager()?;
         // No pod could be recreated now, so edits of templates and replicas are refused, and only
-        // those.
+        // those. The webhook for the scale subresource of these kinds fails open.
         for name in ["demo", "demo-0"] {
             for edit in [
                 format!("set env statefulset/{name} RELOADED=1"),
-                format!("scale statefulset/{name} --replicas=0"),
+                format!(r#"patch statefulset/{name} -p={{"spec":{{"replicas":0}}}}"#),
             ] {
                 let error = ctx.kubectl_line(&edit).await.expect_err(&edit);
                 assert!(format!("{error:#}").contains("vworkload.kb.io"), "{error}");
@@ -48,6 +48,7 @@ async fn restart_and_reencoded_revision_trigger_no_rollout() -> Result<()> {
             .await?;
         for edit in [
             "scale lws/demo statefulset/other deployment/other --replicas=7",
+            "scale statefulset/demo statefulset/demo-0 --replicas=0",
             "set env statefulset/other deployment/other RELOADED=1",
             &format!(r#"patch sts/demo -p={{"spec":{{"replicas":7}}}} --as={MANAGER_USER}"#),
         ] {
