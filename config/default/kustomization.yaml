@@ -11,6 +11,9 @@ labels:
   pairs:
     app.kubernetes.io/name: lws
     app.kubernetes.io/instance: lws
+# Selectors are immutable, so they must not contain the version.
+- pairs:
+    app.kubernetes.io/version: v1.0.0-lws.1
 
 transformers:
 - manager_user.yaml

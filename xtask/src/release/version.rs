@@ -47,9 +47,10 @@ impl fmt::Display for Version {
 /// A line with the version: the file, the line's prefix, and the text before and after the version.
 type VersionLine = (&'static str, &'static str, &'static str, &'static str);
 
-const VERSION_LINES: [VersionLine; 4] = [
+const VERSION_LINES: [VersionLine; 5] = [
     ("Cargo.toml", "version = ", "\"", "\""),
     ("config/manager/kustomization.yaml", "  newTag: ", "v", ""),
+    ("config/default/kustomization.yaml", "    app.kubernetes.io/version: ", "v", ""),
     ("charts/lws/Chart.yaml", "version: ", "", ""),
     ("charts/lws/Chart.yaml", "appVersion: ", "v", ""),
 ];
@@ -89,7 +90,7 @@ mod tests {
 
     #[test]
     fn accepts_only_semantic_versions() {
-        for text in ["0.1.0", "1.20.300", "1.0.0-rc.1", "1.0.0-alpha"] {
+        for text in ["0.1.0", "1.20.300", "1.0.0-lws.1", "1.0.0-alpha"] {
             assert_eq!(text.parse::<Version>().unwrap().to_string(), text);
         }
         for text in [
@@ -120,6 +121,8 @@ mod tests {
         let read = |file: &str| fs::read_to_string(copy.path().join(file)).unwrap();
         assert!(read("Cargo.toml").contains("\nversion = \"7.8.9-rc.1\"\n"));
         assert!(read("config/manager/kustomization.yaml").contains("\n  newTag: v7.8.9-rc.1\n"));
+        let label = "app.kubernetes.io/version: v7.8.9-rc.1\n";
+        assert!(read("config/default/kustomization.yaml").contains(label));
         let chart = read("charts/lws/Chart.yaml");
         assert!(
             chart.contains("\nversion: 7.8.9-rc.1\nappVersion: v7.8.9-rc.1\n"),
