@@ -47,10 +47,16 @@ impl fmt::Display for Version {
 /// A line with the version: the file, the line's prefix, and the text before and after the version.
 type VersionLine = (&'static str, &'static str, &'static str, &'static str);
 
-const VERSION_LINES: [VersionLine; 5] = [
+const VERSION_LINES: [VersionLine; 6] = [
     ("Cargo.toml", "version = ", "\"", "\""),
+    ("README.md", "TAG=", "v", ""),
     ("config/manager/kustomization.yaml", "  newTag: ", "v", ""),
-    ("config/default/kustomization.yaml", "    app.kubernetes.io/version: ", "v", ""),
+    (
+        "config/default/kustomization.yaml",
+        "    app.kubernetes.io/version: ",
+        "v",
+        "",
+    ),
     ("charts/lws/Chart.yaml", "version: ", "", ""),
     ("charts/lws/Chart.yaml", "appVersion: ", "v", ""),
 ];

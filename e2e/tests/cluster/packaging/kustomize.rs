@@ -399,7 +399,10 @@ fn webhooks_point_to_the_service() {
         assert_eq!(hook["admissionReviewVersions"], json!(["v1"]));
         assert_eq!(
             hook.get("objectSelector").is_some(),
-            matches!(name, "mstatefulset.kb.io" | "mpod.kb.io" | "vworkload.kb.io")
+            matches!(
+                name,
+                "mstatefulset.kb.io" | "mpod.kb.io" | "vworkload.kb.io"
+            )
         );
     }
     let (eviction, others): (Vec<_>, Vec<_>) = default_overlay()

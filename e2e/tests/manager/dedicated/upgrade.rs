@@ -1,11 +1,12 @@
-//! Upgrades an installation of the previous release twice, while another field manager owns the
-//! `namespaceSelector` of each webhook, as on AKS.
+//! Installs this release as the README says. Also upgrades an installation of the previous release
+//! twice, while another field manager owns the `namespaceSelector` of each webhook, as on AKS.
 //!
 //! The nodes are fake, so the test runs the manager itself, behind the upgraded webhooks.
 
 use anyhow::{Context, Result};
 use lws_api::names::label;
 use lws_e2e::fixtures::documents::read;
+use lws_e2e::fixtures::readme::block;
 use lws_e2e::fixtures::takeover::{NAMESPACE, PREVIOUS_RELEASE, preserved_state, restore};
 use lws_e2e::fixtures::tutorial::blocks;
 use lws_e2e::{Kind, LwsBuilder, TestContext, on_own_cluster_in};
@@ -23,6 +24,26 @@ cp "$ROOT/e2e/testdata/webhooks-VERSION/configurations.yaml" old/config/webhook
 const HELM_INSTALL: &str = "helm install lws old/charts/lws -n lws-system --skip-crds";
 const APPLY_OLD: &str = "kubectl apply --server-side -k old/config/default";
 const APPLY: &str = "kubectl apply --server-side -k config/default";
+
+#[tokio::test]
+async fn helm_commands_of_the_readme_install_the_version_of_the_plugin() -> Result<()> {
+    on_own_cluster_in(NAMESPACE, "readme-helm", async |ctx| {
+        let scratch = tempfile::tempdir()?;
+        // Fake nodes pull no image, so the shell function replaces Docker.
+        let script = format!("{PREPARE}docker() {{ :; }}\n{}", block("TAG=")?);
+        bash(ctx, scratch.path(), &script).await?;
+
+        let version = concat!("v", env!("CARGO_PKG_VERSION"));
+        let output = ctx.plugin(&["version"]).await?;
+        let expected = format!(
+            "Client Version: {version}\nManager Version: {version}\n\
+             Manager Image: REGISTRY/lws:{version}\n"
+        );
+        assert_eq!(output.stdout, expected);
+        Ok(())
+    })
+    .await
+}
 
 #[tokio::test]
 async fn helm_upgrade_does_not_conflict_with_the_owner_of_the_selectors() -> Result<()> {
