@@ -22,7 +22,8 @@ fn guide_shows_the_affinity_of_the_example() -> Result<()> {
     let documented: Value = serde_saphyr::from_str(block.context("no pod affinity in the guide")?)?;
     let example = manifest(SHARED_RACK);
     let pod = &example["spec"]["leaderWorkerTemplate"]["workerTemplate"];
-    assert_eq!(documented["spec"]["affinity"], pod["spec"]["affinity"]);
+    let affinity = &documented["workerTemplate"]["spec"]["affinity"];
+    assert_eq!(*affinity, pod["spec"]["affinity"]);
     Ok(())
 }
 
