@@ -103,7 +103,7 @@ async fn certificates_are_generated_served_injected_and_repaired() -> Result<()>
             wait_for_admission(ctx).await
         };
         let first = read_secret(ctx).await?;
-        assert_eq!(ca_bundles(ctx).await?, vec![first.ca.clone(); 8]);
+        assert_eq!(ca_bundles(ctx).await?, vec![first.ca.clone(); 10]);
         wait_until_current("both replicas serve the certificate").await?;
 
         // "eA==" is the base64 encoding of "x".

@@ -29,6 +29,9 @@ const APPLY: &str = "kubectl apply --server-side -k config/default";
 async fn helm_commands_of_the_readme_install_the_version_of_the_plugin() -> Result<()> {
     on_own_cluster_in(NAMESPACE, "readme-helm", async |ctx| {
         let scratch = tempfile::tempdir()?;
+        // Remove the test environment's installation, because Helm does not take it over.
+        ctx.env().terminate_manager()?;
+        ctx.remove_webhooks().await?;
         // Fake nodes pull no image, so the shell function replaces Docker.
         let script = format!("{PREPARE}docker() {{ :; }}\n{}", block("TAG=")?);
         bash(ctx, scratch.path(), &script).await?;
