@@ -75,7 +75,7 @@ pub fn plan_status(
     let mut counted = summarize(snapshot, status_input, response, now);
     counted.causes = Causes::find(snapshot, key, now);
     counted.unschedulable = unschedulable::describe(snapshot, &counted.causes);
-    let mut summary = surge_evictions::summarize(counted, snapshot, key, now);
+    let mut summary = surge_evictions::summarize(counted, snapshot, status_input, now);
     if status_input.awaits_surge_eviction() {
         summary.await_surge_eviction();
     }
@@ -189,6 +189,7 @@ fn track_progress(
         GroupStatusInput::Ordinal(input) => ordinal::status::observed_rollout(snapshot, input, key),
         GroupStatusInput::Hash(_) => hash::status::observed_rollout(snapshot, summary, key, now),
     };
+    rollout.is_complete |= summary.relies_on_surge_group;
     rollout.is_complete &= !status_input.has_old_template();
     let stored = stop::stored_progress(lws, key);
     let progress = rollout.track(stored.as_ref(), Some(deadline), now)?;

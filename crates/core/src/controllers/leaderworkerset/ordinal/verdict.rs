@@ -104,6 +104,7 @@ impl<'a> OrdinalRollout<'a> {
             groups: self.groups.clone(),
             limits: context.limits,
             replicas: self.sts.map_or(0, |sts| sts.status.replicas),
+            planned_replicas: self.next.replicas,
         }
     }
 

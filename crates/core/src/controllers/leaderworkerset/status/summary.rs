@@ -48,8 +48,8 @@ pub(crate) struct StatusSummary {
     pub awaited: Vec<Arc<str>>,
     /// The reason and message of the `SurgeEviction` condition.
     pub surge_eviction: Option<(&'static str, String)>,
-    /// Whether the set is available only because a temporary group, added for an eviction, serves
-    /// in place of a regular Ordinal group.
+    /// Whether the set is available only because a surge group serves in place of a regular Ordinal
+    /// group.
     pub relies_on_surge_group: bool,
     /// Whether lws has refused the eviction of an available group, and the client may still retry.
     pub has_waiting_eviction: bool,

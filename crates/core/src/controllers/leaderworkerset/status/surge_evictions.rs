@@ -6,10 +6,11 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::names::label;
 
 use super::summary::{AVAILABLE, NOT_DEGRADED, StatusSummary, UPDATING};
+use crate::controllers::leaderworkerset::output::{GroupStatusInput, LwsStatusInput};
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::model::numbers::count;
 use crate::model::{Cause, Lws};
-use crate::plan::events::{Action, Event};
+use crate::plan::events::{Action, Event, Reference};
 use crate::policies::disruption::surge_evictions::{
     ObservedGroup, SurgeEvictionStage, SurgeEvictions,
 };
@@ -27,23 +28,27 @@ const TIMED_OUT: &str = "ReplacementTimedOut";
 pub(super) fn summarize(
     summary: StatusSummary,
     snapshot: &LwsSnapshot,
-    revision_key: &str,
+    status_input: &LwsStatusInput,
     now: Timestamp,
 ) -> StatusSummary {
     let surge_evictions = &snapshot.surge_evictions;
+    let revision_key = status_input.revision_key.as_str();
     let desired = int32(summary.desired);
     let updated = surge_evictions
         .available(now)
         .filter(|group| group.leader.meta.label(label::REVISION) == revision_key);
-    let has_enough_available = count(updated) >= summary.desired.max(1)
+    let rollout_surge = describe_rollout_surge(snapshot, status_input);
+    let has_enough_available = (count(updated) >= summary.desired.max(1)
+        || rollout_surge.is_some())
         && !summary.is_degraded
         && !summary.conditions.contains(&UPDATING);
     // After an eviction, the replica counts include its temporary replacement group for a while.
     // Keep reporting the eviction until the counts equal `spec.replicas`.
     let is_settled = summary.conditions.contains(&AVAILABLE)
         && [summary.replicas, summary.ready, summary.updated] == [desired; 3];
-    let is_finishing = surge_evictions.eviction_surge > 0
-        || (snapshot.lws.has_surge_eviction() && has_enough_available && !is_settled);
+    let is_reported = snapshot.lws.has_surge_eviction() || rollout_surge.is_some();
+    let is_finishing =
+        surge_evictions.eviction_surge > 0 || (is_reported && has_enough_available && !is_settled);
     let oldest = surge_evictions
         .marked(now)
         .find_map(|it| describe(surge_evictions, it, now));
@@ -64,7 +69,13 @@ pub(super) fn summarize(
             }
             Some(_) | None => (reason, message),
         },
-        None if is_finishing => ("FinishingReplacement", describe_end(surge_evictions, now)),
+        None if is_finishing => {
+            let message = match rollout_surge {
+                Some(message) => message.to_owned(),
+                None => describe_end(surge_evictions, now),
+            };
+            ("FinishingReplacement", message)
+        }
         None => return summary,
     };
     if let Some(pod) = scheduling {
@@ -92,6 +103,37 @@ pub(super) fn summarize(
         conditions: vec![AVAILABLE, NOT_DEGRADED],
         surge_eviction,
         ..summary
+    }
+}
+
+/// Returns a message if the surge group of an Ordinal rollout serves in place of a new group that
+/// lacks capacity, or has yet to load its model after that.
+///
+/// The surge group may occupy the very capacity that the other group lacks, so the rollout could
+/// wait forever. A set with `waitForReplacementSeconds` is therefore reported as it is after an
+/// eviction: available, with the condition `SurgeEviction`. No group is added or removed for that.
+// Test: `surge_group_completes_a_rollout_whose_last_group_lacks_capacity`.
+fn describe_rollout_surge(
+    snapshot: &LwsSnapshot,
+    status_input: &LwsStatusInput,
+) -> Option<&'static str> {
+    let GroupStatusInput::Ordinal(input) = &status_input.group_input else {
+        return None;
+    };
+    let lws = &*snapshot.lws;
+    // The child of a DisaggregatedSet has no rollout of its own.
+    if lws.replacement_wait().is_none()
+        || snapshot.surge_evictions.eviction_surge > 0
+        || Reference::parent_of(lws).is_some()
+        || !input.needs_surge_groups()
+    {
+        None
+    } else if snapshot.shortages.since().is_some() {
+        Some("A surge group serves, because another group lacks capacity. Add nodes or quota")
+    } else if lws.has_surge_eviction() {
+        Some("A surge group serves, because another group is not ready")
+    } else {
+        None
     }
 }
 
@@ -201,7 +243,7 @@ fn describe_end(surge_evictions: &SurgeEvictions, now: Timestamp) -> String {
             "The set needs a surge group, because {}",
             why_down(group, now)
         ),
-        None => "The set is returning to its desired replicas after an eviction".to_owned(),
+        None => "The set is returning to its desired replicas".to_owned(),
     }
 }
 

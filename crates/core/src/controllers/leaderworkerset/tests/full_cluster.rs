@@ -264,14 +264,16 @@ fn missing_claim_of_the_surge_replaces_no_revision_that_has_been_available() {
 #[test]
 fn surge_group_without_capacity_is_reported_with_the_remedy() {
     let surge_evictions = json!({"disruptionPolicy": {"waitForReplacementSeconds": 100}});
-    for (replicas, spec, has_remedy) in [
-        (1, json!({}), true),
-        (2, json!({}), false),
-        // Without a rollout, the second group is the surge group of an eviction.
-        (1, surge_evictions, false),
+    for (replicas, spec, eviction_surge, has_remedy) in [
+        (1, json!({}), 0, true),
+        (2, json!({}), 0, false),
+        (1, surge_evictions.clone(), 0, true),
+        (1, surge_evictions, 1, false),
     ] {
         let mut cache = cluster("bbb uuu", &[]);
         cache.put(demo().replicas(replicas).max_surge(1).spec(spec));
+        let sts = leader_sts("demo").replicas(2);
+        cache.put(sts.annotation(annotation::SURGE_EVICTION_REPLICAS, eviction_surge));
         let result = reconcile_at(&observe(&key("demo"), &cache).unwrap(), 0, |_| None);
         let conditions = result.conditions();
         let message = &find_true(&conditions, "Progressing").unwrap().message;

@@ -5,13 +5,14 @@ use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{annotation, ds_label, label};
 use serde_json::json;
 
-use super::fixture::{Reconciled, as_stored, key_of, reconcile, running};
+use super::fixture::{Reconciled, as_stored, change_leader_sts, key_of, reconcile, running};
 use crate::controllers::leaderworkerset::eviction_surge::{for_hash, for_ordinal};
 use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::controllers::leaderworkerset::{LwsSnapshot, observe};
 use crate::model::Lws;
 use crate::model::numbers::unsigned;
 use crate::plan::Reason;
+use crate::policies::capacity::Shortages;
 use crate::policies::disruption::surge_evictions::SurgeEvictions;
 use crate::policies::disruption::surge_evictions::tests::{
     cluster, reporting, with_surge_eviction,
@@ -19,7 +20,7 @@ use crate::policies::disruption::surge_evictions::tests::{
 use crate::resources::leader_deployment::{DeploymentParameters, leader_deployment};
 use crate::resources::leader_template::LeaderTemplate;
 use crate::status::conditions::{AVAILABLE, SURGE_EVICTION, UPDATE_IN_PROGRESS, find_true};
-use crate::testing::{Builder, CacheExt, NOW, at, leader, lws, node, secs, step_reasons};
+use crate::testing::{Builder, CacheExt, NOW, at, demo, leader, lws, node, secs, step_reasons};
 
 fn observed(
     set: Builder<Lws>,
@@ -46,6 +47,7 @@ fn surge_eviction(set: Builder<Lws>, eviction_surge: u32, groups: &str) -> LwsSn
     let mut snapshot = running(set.clone(), (replicas, 0), "");
     snapshot.leaders = cache.leaders_of(set.key()).cloned().collect();
     snapshot.surge_evictions = SurgeEvictions::observe(&set, &cache);
+    snapshot.shortages = Shortages::observe(&set, &cache);
     if set.spec.group_identity() == GroupIdentity::Hash {
         let parameters = DeploymentParameters::new(desired);
         let object = leader_deployment(&LeaderTemplate::new(&set, &key_of(&set)), parameters);
@@ -317,6 +319,33 @@ fn ordinal_surge_group_stays_while_the_pod_cache_lacks_it() {
     for (groups, expected) in [("ready", 2), ("ready ready", 1)] {
         let result = reconciled(with_surge_eviction(1), 1, groups);
         assert_eq!(result.body("StatefulSet")["spec"]["replicas"], expected);
+    }
+}
+
+#[test]
+fn surge_group_completes_a_rollout_whose_last_group_lacks_capacity() {
+    let one = || with_surge_eviction(1).max_surge(1).max_unavailable(0);
+    let reported = || one().patch(reporting(SURGE_EVICTION));
+    let without_wait = demo().size(1).replicas(1).max_surge(1).max_unavailable(0);
+    let child = one().controlled_by("DisaggregatedSet", "roles", "roles-uid");
+    for (set, groups, is_complete) in [
+        (one(), "unschedulable ready", true),
+        (one(), "loading ready", false),
+        (reported(), "loading ready", true),
+        (reported(), "unschedulable loading", false),
+        (without_wait, "unschedulable ready", false),
+        (child, "unschedulable ready", false),
+        // The limits remove the surge group, so that the other group gets its nodes.
+        (one().max_unavailable(1), "unschedulable ready", false),
+    ] {
+        let set = set.spec(json!({"progressDeadlineSeconds": 60}));
+        let mut snapshot = surge_eviction(set, 0, groups);
+        change_leader_sts(&mut snapshot, |sts| sts.replicas = 2);
+        let result = reconcile(&snapshot);
+        let available = result.condition(AVAILABLE).unwrap_or_default();
+        assert_eq!(available.starts_with("True"), is_complete, "{groups}");
+        let deadline_start = &result.status()["rolloutProgress"]["lastProgressTime"];
+        assert_eq!(deadline_start.is_null(), is_complete, "{groups}");
     }
 }
 
