@@ -20,7 +20,7 @@ use crate::scenarios::prelude::{BROKEN, Kind, MISTYPED, Scenario, World, commits
 
 /// The wait and the deadlines of the first annotation, in seconds.
 const WAIT: u64 = 720;
-const DEADLINE: u64 = 4_200;
+pub const DEADLINE: u64 = 4_200;
 const SCHEDULING_DEADLINE: u64 = 300;
 
 /// An experiment at whose end all groups serve. By default, it has the annotation for clusters with

@@ -146,7 +146,7 @@ fn correction(cell: Cell, experiment: &Experiment) -> Option<u64> {
     fits.then_some(correction_seconds(cell, experiment))
 }
 
-fn correction_seconds(cell: Cell, experiment: &Experiment) -> u64 {
+pub fn correction_seconds(cell: Cell, experiment: &Experiment) -> u64 {
     cell.roles() * (LOAD + DELAYS) + experiment.scheduling_deadline().unwrap_or(0)
 }
 
