@@ -239,6 +239,17 @@ impl Model<'_> {
         roles.all(|(role, _)| !ready(state, role, image).is_empty())
     }
 
+    /// Waits until the LeaderWorkerSet is available and serves, and all its pods have `image`.
+    async fn wait_until_available_with(&self, image: &str) -> Result<()> {
+        self.wait_for("the set is available with only the image", |state| {
+            let mut pods = state.all(Kind::Pod);
+            pods.all(|pod| pod.image() == image)
+                && self.serves(state, image)
+                && state.is_available("llm")
+        })
+        .await
+    }
+
     /// Checks that the old revision serves without the group of `member`, and keeps serving.
     async fn ensure_recovery(&self, member: &Object) -> Result<()> {
         self.wait_for("the old revision serves again", |state| {
@@ -398,23 +409,46 @@ async fn fix_of_a_failing_revision_serves_on_a_full_pool() -> Result<()> {
         let fails_again = |pod: &Object| pod.uid() != leader.uid() && has_failed(pod);
         model.wait_for_pod("a start fails", fails_again).await?;
         model.apply(NEW).await?;
-        if model.kind() == Kind::DisaggregatedSet {
-            sleep(Duration::from_secs(80)).await;
-            model.old_leader("decode")?;
-            let started = {
-                let state = model.ctx.state();
-                let pods = state.versions(Kind::Pod);
-                let leaders =
-                    pods.filter(|it| is_new(it) && it.is_leader() && it.is("PodScheduled"));
-                BTreeSet::from_iter(leaders.map(Object::uid)).len()
-            };
-            ensure!(started <= 4, "{started} groups of the fix have had a node");
-            model
-                .ctx
-                .raise_max_unavailable_as_printed(model.name())
-                .await?;
+        if model.kind() == Kind::Lws {
+            // If the old group is terminating, an Ordinal surge group gets its nodes and stays.
+            return model.wait_until_available_with(NEW).await;
         }
+        sleep(Duration::from_secs(80)).await;
+        model.old_leader("decode")?;
+        let started = {
+            let state = model.ctx.state();
+            let pods = state.versions(Kind::Pod);
+            let leaders = pods.filter(|it| is_new(it) && it.is_leader() && it.is("PodScheduled"));
+            BTreeSet::from_iter(leaders.map(Object::uid)).len()
+        };
+        ensure!(started <= 4, "{started} groups of the fix have had a node");
+        model
+            .ctx
+            .raise_max_unavailable_as_printed(model.name())
+            .await?;
         wait_for_only(model.ctx, NEW, model.pods()).await
+    })
+    .await
+}
+
+/// A node of the old group is cordoned, so the pool fits only the surge group.
+#[tokio::test]
+async fn rollout_completes_although_an_old_node_cannot_be_reused() -> Result<()> {
+    play(&[ONE_GROUP], &[()], async |model, ()| {
+        let (ctx, leader) = (model.ctx, model.start(1).await?);
+        let since = ctx.history_position();
+        ctx.kubectl(&["cordon", leader.str_at("/spec/nodeName")])
+            .await?;
+        model.apply(NEW).await?;
+        model.wait_until_available_with(NEW).await?;
+        let status = ["rollout", "status", model.name(), "--timeout=30s"];
+        let output = ctx.plugin(&status).await?;
+        ensure!(output.success, "the rollout is not complete: {output:?}");
+        model.uncordon_node_of(&leader).await?;
+        wait_for_only(ctx, NEW, model.pods()).await?;
+        let fewest = ctx.state().fewest_whole_groups(since, |_| true);
+        ensure!(fewest > 0, "the model was down");
+        Ok(())
     })
     .await
 }
