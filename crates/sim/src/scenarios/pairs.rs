@@ -30,7 +30,7 @@ pub fn scenarios() -> Vec<Scenario> {
     scenarios.extend(examples::scenarios());
     scenarios.extend(repeated_deletions::scenarios());
     scenarios.push(remedy::in_two_slices());
-    scenarios.push(remedy::while_the_old_group_terminates());
+    scenarios.push(examples::fix_while_the_old_group_terminates());
     scenarios
 }
 

@@ -9,18 +9,22 @@ use lws_core::forecast::OVERRIDES_WITH_CAPACITY;
 use serde_json::{Value, json};
 
 use super::cell::{Annotation, Capacity, Cell, Event, LOAD, REPAIR, Shape, State};
-use super::properties::DELAYS;
+use super::properties::{DELAYS, correction_seconds};
+use super::remedy::{self, ensure_available};
 use crate::actors::kubelet::ImageFault::{Crashes, CrashesTimes, Unpullable};
 use crate::actors::scheduler::node_name;
 use crate::actors::{is_leader, label, uid};
 use crate::invariants::updated::IMAGE;
 use crate::scenarios::experiment::Incident::{self, *};
 use crate::scenarios::experiment::{Experiment, Outcome};
-use crate::scenarios::prelude::{BROKEN, Kind, MISTYPED, Scenario, World, commits, ensure, str_at};
+use crate::scenarios::prelude::{
+    BROKEN, Kind, MISTYPED, Scenario, World, at_most, commits, ensure, str_at,
+};
+use crate::scenarios::published::SURGE;
 
 /// The wait and the deadlines of the first annotation, in seconds.
 const WAIT: u64 = 720;
-pub const DEADLINE: u64 = 4_200;
+const DEADLINE: u64 = 4_200;
 const SCHEDULING_DEADLINE: u64 = 300;
 
 /// An experiment at whose end all groups serve. By default, it has the annotation for clusters with
@@ -465,6 +469,58 @@ fn unfinished_rollout() -> Vec<(&'static str, Example)> {
             },
         ),
     ]
+}
+
+/// The fix is applied while a crashed old group terminates, so that an Ordinal surge group can get
+/// the only nodes or quota. With `waitForReplacementSeconds`, the set must be available, also after
+/// the progress deadline. Otherwise, the rollout must either finish, or wait for the command.
+pub fn fix_while_the_old_group_terminates() -> Scenario {
+    const TERMINATION: u64 = 10;
+    Scenario::seeded("fix_while_the_old_group_terminates", [12, 60], |seed| {
+        let (is_hash, has_quota) = match seed % 3 {
+            0 => (false, false),
+            1 => (false, true),
+            _ => (true, false),
+        };
+        let (annotation, min_rest) = match seed / 3 % 2 {
+            0 => (Annotation::WithCapacity, DEADLINE + 4 * LOAD),
+            _ => (Annotation::None, 0),
+        };
+        let cell = Cell {
+            state: State::OldCrashes,
+            event: Event::Fix,
+            shape: Shape::OneGroup,
+            is_hash,
+            annotation,
+            capacity: Capacity::None,
+        };
+        // The first group terminates, and its successor crashes after half a load.
+        let second_crash = TERMINATION + LOAD / 2;
+        let experiment = Experiment {
+            per_role: vec![(2, SURGE)],
+            has_quota,
+            termination_seconds: TERMINATION,
+            events: vec![
+                (10, Image("v1", Some(Crashes))),
+                (1, CrashOn(0)),
+                (second_crash + 3 + seed / 6, Rollout("v2")),
+            ],
+            min_rest,
+            ..cell.set()
+        };
+        let case = experiment.with_policies().seed(seed);
+        case.check(move |world: &World| {
+            if annotation == Annotation::None {
+                return ensure_available(&experiment, world)
+                    .or_else(|_| remedy::check(&experiment, world));
+            }
+            let serves_from = Outcome::of(world, &experiment).last_image_serves_from;
+            let seconds = serves_from.saturating_sub(experiment.seconds() - experiment.rest());
+            let limit = correction_seconds(cell, &experiment);
+            at_most("seconds until the fix serves", seconds, limit)?;
+            ensure_available(&experiment, world)
+        })
+    })
 }
 
 impl Example {

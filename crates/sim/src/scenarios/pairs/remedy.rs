@@ -4,13 +4,11 @@ use lws_core::forecast::raise_max_unavailable;
 use lws_core::model;
 
 use super::cell::{Annotation, Capacity, Cell, Event, LOAD, Shape, State};
-use super::examples::DEADLINE;
-use super::properties::correction_seconds;
 use crate::actors::kubelet::ImageFault;
 use crate::invariants::objects::elements;
 use crate::scenarios::experiment::{Experiment, Incident, Outcome};
-use crate::scenarios::prelude::{Scenario, World, at_most, ensure, json};
-use crate::scenarios::published::{MARGIN_SECONDS, SURGE};
+use crate::scenarios::prelude::{Scenario, World, ensure, json};
+use crate::scenarios::published::MARGIN_SECONDS;
 use crate::world::simulate;
 
 /// The first role is down in both slices, and up to two more groups fit. The fix must either
@@ -52,59 +50,8 @@ pub fn in_two_slices() -> Scenario {
     })
 }
 
-/// The fix is applied while a crashed old group terminates, so that an Ordinal surge group can get
-/// the only nodes or quota. With `waitForReplacementSeconds`, the set must be available, also after
-/// the progress deadline. Otherwise, the rollout must either finish, or wait for the command.
-pub fn while_the_old_group_terminates() -> Scenario {
-    const TERMINATION: u64 = 10;
-    Scenario::seeded("fix_while_the_old_group_terminates", [12, 60], |seed| {
-        let (is_hash, has_quota) = match seed % 3 {
-            0 => (false, false),
-            1 => (false, true),
-            _ => (true, false),
-        };
-        let (annotation, min_rest) = match seed / 3 % 2 {
-            0 => (Annotation::WithCapacity, DEADLINE + 4 * LOAD),
-            _ => (Annotation::None, 0),
-        };
-        let cell = Cell {
-            state: State::OldCrashes,
-            event: Event::Fix,
-            shape: Shape::OneGroup,
-            is_hash,
-            annotation,
-            capacity: Capacity::None,
-        };
-        // The first group terminates, and its successor crashes after half a load.
-        let second_crash = TERMINATION + LOAD / 2;
-        let experiment = Experiment {
-            per_role: vec![(2, SURGE)],
-            has_quota,
-            termination_seconds: TERMINATION,
-            events: vec![
-                (10, Incident::Image("v1", Some(ImageFault::Crashes))),
-                (1, Incident::CrashOn(0)),
-                (second_crash + 3 + seed / 6, Incident::Rollout("v2")),
-            ],
-            min_rest,
-            ..cell.set()
-        };
-        let case = experiment.with_policies().seed(seed);
-        case.check(move |world: &World| {
-            if annotation == Annotation::None {
-                return ensure_available(&experiment, world).or_else(|_| check(&experiment, world));
-            }
-            let serves_from = Outcome::of(world, &experiment).last_image_serves_from;
-            let seconds = serves_from.saturating_sub(experiment.seconds() - experiment.rest());
-            let limit = correction_seconds(cell, &experiment);
-            at_most("seconds until the fix serves", seconds, limit)?;
-            ensure_available(&experiment, world)
-        })
-    })
-}
-
 /// Checks the conditions that `helm --wait` and `kubectl wait` read.
-fn ensure_available(experiment: &Experiment, world: &World) -> Result<(), String> {
+pub fn ensure_available(experiment: &Experiment, world: &World) -> Result<(), String> {
     let set = world.store.get(&experiment.key());
     let status = &set.ok_or("the set is gone")?["status"];
     let is_true = |kind: &str| {
