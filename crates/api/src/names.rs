@@ -90,6 +90,9 @@ pub mod annotation {
     /// On the leader StatefulSet or Deployment: the number of extra (surge) groups that stand in
     /// for groups that are to be evicted. An extension.
     pub const SURGE_EVICTION_REPLICAS: &str = "leaderworkerset.sigs.k8s.io/surge-eviction-replicas";
+    /// On the leader StatefulSet or Deployment: a JSON list of the groups that are leaving or have
+    /// yet to return, each with the group that serves in its place. An extension.
+    pub const REPLACEMENTS: &str = "leaderworkerset.sigs.k8s.io/replacements";
     /// On the leaders' StatefulSet or Deployment: a value that changes whenever lws rewrites the
     /// pod template without a new revision, for example to undo a manual edit.
     pub const TEMPLATE_RESTORED: &str = "leaderworkerset.sigs.k8s.io/template-restored";

@@ -558,6 +558,7 @@ impl Cache {
                     .insert(new.meta.uid.clone(), new.key().clone());
                 self.resolve_tombstone_owners(&new.meta);
             }
+            self.index_replacements(Kind::StatefulSet, &delta, &mut triggers);
             self.trigger_for_stateful_set(&delta, &mut triggers);
         }
         triggers
@@ -569,6 +570,7 @@ impl Cache {
         let mut triggers = Triggers::default();
         for delta in deltas(&self.deployments, change) {
             replace(&mut self.deployments, &delta);
+            self.index_replacements(Kind::Deployment, &delta, &mut triggers);
             self.trigger_for_deployment(&delta, &mut triggers);
         }
         triggers

@@ -1,9 +1,12 @@
-//! Caches what `disruptionPolicy` needs: the PodDisruptionBudgets, and the names of evicted pods.
+//! Caches what `disruptionPolicy` needs: the PodDisruptionBudgets, the names of evicted pods, and
+//! the sets that are replacing a group.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::change::{Delta, Objects, deltas, in_namespace};
+use lws_api::names::annotation;
+
+use super::change::{Delta, Object, Objects, deltas, in_namespace};
 use super::index::Index;
 use super::triggers::controlling_lws;
 use super::{Cache, Change, Triggers, controller_uid, replace, update_index};
@@ -17,6 +20,8 @@ pub(super) struct Disruptions {
     /// `groupIdentity: Ordinal`, such a retry would hit the replacement pod, which has the same
     /// name.
     evicted: BTreeMap<ObjectKey, BTreeSet<Arc<str>>>,
+    /// The StatefulSets and Deployments that have the annotation `replacements`.
+    replacing: BTreeSet<(ObjectKey, Kind)>,
 }
 
 impl Cache {
@@ -47,6 +52,43 @@ impl Cache {
     pub fn replaces_evicted_pod(&self, lws: &Lws, pod: &Pod) -> bool {
         let evicted = self.disruptions.evicted.get(lws.key());
         evicted.is_some_and(|names| names.contains(&pod.key().name))
+    }
+
+    /// Returns the sets of all namespaces that have an unschedulable pod, or are replacing a group.
+    pub(crate) fn sets_that_need_nodes(&self) -> impl Iterator<Item = &Lws> {
+        let keys = self
+            .replacing_sets()
+            .chain(self.pods.unschedulable.values());
+        let sets = BTreeSet::from_iter(keys).into_iter();
+        sets.filter_map(|key| self.lws(key).map(Arc::as_ref))
+    }
+
+    /// Returns the sets of all namespaces that are replacing a group.
+    pub(super) fn replacing_sets(&self) -> impl Iterator<Item = &ObjectKey> {
+        self.disruptions.replacing.iter().map(|(key, _)| key)
+    }
+
+    /// Indexes a workload by whether it has the annotation `replacements`. If the annotation has
+    /// changed, enqueues all sets that have one, because their turn may have come.
+    pub(super) fn index_replacements<T: Object>(
+        &mut self,
+        kind: Kind,
+        delta: &Delta<T>,
+        triggers: &mut Triggers,
+    ) {
+        let [old, new] = [&delta.old, &delta.new].map(|version| {
+            let meta = version.as_deref()?.meta();
+            Some((&meta.key, meta.annotations.get(annotation::REPLACEMENTS)?))
+        });
+        if old == new {
+            return;
+        }
+        let replacing = &mut self.disruptions.replacing;
+        if let Some((key, _)) = old {
+            replacing.remove(&(key.clone(), kind));
+        }
+        replacing.extend(new.map(|(key, _)| (key.clone(), kind)));
+        triggers.lws.extend(self.replacing_sets().cloned());
     }
 
     /// Applies a PodDisruptionBudget watch event or list, and returns the keys to reconcile.

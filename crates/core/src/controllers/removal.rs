@@ -57,6 +57,9 @@ pub(super) enum Removal<'a> {
         /// The name of the leader or set that waits for the capacity.
         waiting: &'a str,
     },
+    /// The set serves without the group, and a more urgent group needs its nodes, or it does not
+    /// fit. The field is a pod that is not ready. Decided in `disruption::surge_evictions`.
+    ExtraGroup(&'a Pod),
     /// The rollout must update an old group, but this leader StatefulSet will not delete it.
     /// Decided in `leaderworkerset::ordinal::verdict`.
     BlocksRollout(&'a StatefulSet),
@@ -221,6 +224,11 @@ impl Removal<'_> {
                 guards: vec![Guard::SetUnchanged, Guard::PodUnchanged(unready)],
                 deletion: Deletion::WithWorkers,
                 reporting: Reporting::Counted(Intervention::ReclaimForCompetitor),
+            },
+            Self::ExtraGroup(unready) => Rule {
+                guards: vec![Guard::PodUnchanged(unready)],
+                deletion: Deletion::WithWorkers,
+                reporting: Reporting::Logged(Reason::GroupReclaimed),
             },
             // The LeaderWorkerSet is not verified here, because the caller verifies it before every
             // step of a rollout.
@@ -389,6 +397,13 @@ impl Removal<'_> {
                 let note = format!(
                     "Group {index} cannot serve, deleted leader pod {name} to free its capacity \
                      for {waiting}"
+                );
+                normal("GroupReclaimed", note)
+            }
+            Self::ExtraGroup(_) => {
+                let note = format!(
+                    "Deleted leader pod {name} to free its nodes for more urgent groups, because \
+                     another group serves in place of group {index}"
                 );
                 normal("GroupReclaimed", note)
             }

@@ -136,6 +136,8 @@ pub struct Pod {
     pub conditions: PodConditions,
     /// `spec.terminationGracePeriodSeconds`, 30 if absent.
     pub grace_period_seconds: u32,
+    /// `spec.priority`, 0 if absent.
+    pub priority: i32,
     /// The init containers and containers that have restarted.
     pub restarts: Box<[Restart]>,
     /// The first container that the kubelet fails to start, if there is one.
@@ -498,6 +500,7 @@ impl From<wire::WirePod> for Pod {
                 .map(|message| Box::new(SchedulerReport::parse(message))),
             group_ready: reported(GROUP_READY).map(|c| c.status == "True"),
             conditions,
+            priority: spec.priority.unwrap_or_default(),
             grace_period_seconds: spec
                 .termination_grace_period_seconds
                 .map_or(DEFAULT_GRACE_PERIOD_SECONDS, |seconds| {

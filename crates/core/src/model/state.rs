@@ -47,6 +47,7 @@
 //! | Leader workload | `replicas` | [`applied_replicas`] | LWS | LWS | Treats the set's previous `spec.replicas` as unknown |
 //! | Leader workload | `rollout-baseline-replicas` | [`rollout_baseline`] | LWS | LWS | Assumes that the number of groups before the rollout has not been recorded yet |
 //! | Leader workload | `surge-eviction-replicas` | [`surge_eviction_replicas`] | LWS | LWS, DS, webhook | Assumes that no group was added to replace one that is being evicted |
+//! | Leader workload | `replacements` | [`replacements`] | LWS | LWS, DS, webhook, plugin | Records each waiting eviction again, with a new wait. Keeps a scheduled surge group for any index that is not available |
 //! | Leader workload | `rollout-stalled` | [`is_rollout_stalled`] | LWS | LWS | Stops a rollout after `progressDeadlineSeconds` only if a new group is unavailable |
 //! | Leader Deployment | `rollout-unready-limit` | [`unready_limit`] | LWS | LWS | Does not shrink the ReplicaSets without a ready group after a scale-up |
 //! | Leader workload | `template-restored` | [`restored_generation`] | LWS | LWS, webhook | Assumes that it has never restored the workload's pod template |
@@ -91,6 +92,7 @@ mod leaderworkerset;
 mod pod_template;
 pub(crate) mod recent_failures;
 pub mod reclaims;
+pub mod replacements;
 mod restart_counts;
 mod unready;
 mod worker_record;

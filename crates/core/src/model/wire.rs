@@ -58,6 +58,7 @@ pub type WireReplicaSet = PartialObject<apps::ReplicaSet, ReplicaSetSpec, apps::
 pub struct PodSpec {
     pub(super) hostname: Option<String>,
     pub(super) termination_grace_period_seconds: Option<i64>,
+    pub(super) priority: Option<i32>,
     pub(super) subdomain: Option<String>,
     pub(super) node_name: Option<String>,
     pub(super) readiness_gates: Option<Vec<core::PodReadinessGate>>,

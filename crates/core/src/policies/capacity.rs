@@ -18,6 +18,8 @@ mod precedence;
 mod shortage;
 mod stable;
 
+use std::time::Duration;
+
 pub use self::pool::{Pool, competing_peers};
 pub use self::precedence::{CapacityDemand, NonServingGroup, cannot_serve};
 pub use self::shortage::{Lack, Shortage, Shortages, UnscheduledRole};
@@ -25,6 +27,10 @@ pub use self::stable::{
     StableRevision, follows_failure_of, has_unusable_role, is_stalled, old_group_lacks_capacity_at,
     protects_old_groups,
 };
+
+/// How long lws waits for the scheduler to use free capacity. By default, kube-scheduler retries a
+/// pod within 10 seconds.
+pub const SETTLE_TIME: Duration = Duration::from_secs(15);
 
 #[cfg(test)]
 mod tests;

@@ -18,7 +18,7 @@
 //! The update strategy of the leader StatefulSet or Deployment enforces the limits, so only the
 //! controller may loosen it. A new template is denied if its strategy would not enforce the limits.
 
-use json_patch::jsonptr::Pointer;
+use json_patch::jsonptr::{Pointer, PointerBuf};
 use json_patch::{AddOperation, Patch, PatchOperation, RemoveOperation};
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::{GROUP_READY, annotation, ds_annotation, ds_label, label};
@@ -69,10 +69,32 @@ impl ObjectUpdate<'_> {
             operations.push(self.undo(TEMPLATE));
             operations.extend(self.keep_strategy());
         }
+        operations.extend(self.keep_replacements());
         if operations.is_empty() {
             return None;
         }
         Some(Patch(operations))
+    }
+
+    /// Returns the operation that undoes another client's edit of the annotation `replacements`.
+    /// Its times decide which namespace gets nodes first, so a tenant must not backdate them.
+    // Test: `only_the_controller_writes_the_replacements`.
+    fn keep_replacements(self) -> Option<PatchOperation> {
+        let submitted = self.new.get_annotation(annotation::REPLACEMENTS)?;
+        // The webhook does not see a workload without this label, so anyone could have written the
+        // stored value.
+        let is_managed = raw(self.old, "/metadata/labels").get(label::NAME).is_some();
+        let stored = self.old.get_annotation(annotation::REPLACEMENTS);
+        let path = PointerBuf::from_tokens(["metadata", "annotations", annotation::REPLACEMENTS]);
+        match stored.filter(|_| is_managed) {
+            _ if self.is_by_controller() => None,
+            Some(stored) if stored == submitted => None,
+            Some(stored) => Some(PatchOperation::Add(AddOperation {
+                path,
+                value: stored.into(),
+            })),
+            None => Some(PatchOperation::Remove(RemoveOperation { path })),
+        }
     }
 
     /// Returns the operation that restores the stored update strategy of a leader StatefulSet or

@@ -15,11 +15,7 @@ use super::snapshot::{CapacitySnapshot, PendingSet, ReclaimStage};
 use crate::controllers::pending_groups::{Amounts, DeviceRequests, PendingGroup, Share};
 use crate::model::state::{self, reclaims};
 use crate::model::{Lws, Members, Pod, Uid};
-use crate::policies::capacity::{CapacityDemand, Lack};
-
-/// How long lws waits for the scheduler to use free capacity. By default, kube-scheduler retries a
-/// pod within 10 seconds.
-const SETTLE_TIME: Duration = Duration::from_secs(15);
+use crate::policies::capacity::{CapacityDemand, Lack, SETTLE_TIME};
 
 /// Whether to delete a group of the namespace now, in order to reclaim its capacity.
 #[derive(Debug)]

@@ -19,6 +19,7 @@ use crate::model::{DomainSupport, Ds, Lws, ObjectKey, Revision, RoleScaler, stat
 use crate::policies::disruption::budget::DisruptionBudgets;
 use crate::policies::disruption::surge_evictions::SurgeEvictions;
 use crate::resources::{child_lws, role_scaler};
+use crate::status::conditions::{STALLED, find_true};
 
 /// The input of one reconcile.
 #[derive(Clone, Debug, PartialEq)]
@@ -90,9 +91,9 @@ impl DsSnapshot {
     /// being evicted. All slices wait, because starting the rollout in one slice would cancel these
     /// replacements in every slice.
     pub(super) fn awaits_surge_eviction(&self, now: Timestamp) -> bool {
-        let conditions = &self.ds.status.conditions;
+        let is_stalled = find_true(&self.ds.status.conditions, STALLED).is_some();
         let is_awaited = |surge_evictions: &SurgeEvictions| {
-            surge_evictions.rollout_wait(conditions, now).is_some()
+            surge_evictions.rollout_wait(is_stalled, now).is_some()
         };
         let may_serve = |role: &DsChild| {
             let mut groups = self.observation(role).into_iter().flat_map(|it| &it.groups);

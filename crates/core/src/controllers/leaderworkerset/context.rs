@@ -36,6 +36,9 @@ pub(crate) struct LwsContext<'a> {
     /// Why the rollout is paused or stalled. Set only if it was scaled to 0 replicas, and
     /// `revision` is therefore the old revision.
     pub kept_stop: Option<StopCause>,
+    /// Whether a changed template is not rolled out yet, because a group is being replaced. If so,
+    /// `revision` is the revision that is already running.
+    pub awaits_replacement: bool,
     /// The name prefix of the ComputeDomains of `revision`, if its groups get any.
     domain_prefix: Option<String>,
 }
@@ -75,6 +78,7 @@ impl<'a> LwsContext<'a> {
             defers_template,
             is_paused: state::is_lws_paused(&lws.meta),
             kept_stop: None,
+            awaits_replacement: false,
         })
     }
 

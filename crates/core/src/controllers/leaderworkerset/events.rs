@@ -100,6 +100,7 @@ pub(super) fn scaled_while_stopped(lws: &Lws, cause: StopCause) -> Event {
     let state = match cause {
         StopCause::Paused => "paused",
         StopCause::DeadlineExceeded => "past its progress deadline",
+        StopCause::ReplacingGroup => "failing",
     };
     let message =
         format!("Scaling favors the revision that serves, because the rollout is {state}");

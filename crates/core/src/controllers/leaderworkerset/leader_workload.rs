@@ -11,6 +11,7 @@ use lws_api::names::annotation;
 use lws_api::packed::Packed;
 use serde_json::{Value, json};
 
+use crate::model::state::replacements::{self, Replacement};
 use crate::model::{CompactMap, Deployment, Kind, Lws, Meta, StatefulSet, Uid, state};
 use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::ownership::{Ownership, classify, controller, is_orphan};
@@ -179,14 +180,20 @@ pub(super) fn record_baseline(workload: &mut Value, baseline: Option<u32>) {
     json_patch::merge(workload, &patch.body());
 }
 
-/// Annotates the desired StatefulSet or Deployment with the number of groups that were added to
-/// replace groups awaiting eviction.
-pub(super) fn record_eviction_surge(workload: &mut Value, eviction_surge: u32) {
-    let patch = match eviction_surge {
+/// Annotates the desired StatefulSet or Deployment with the groups that are being replaced, and
+/// with the number of replicas that were added for them.
+pub(super) fn record_replacements(workload: &mut Value, entries: &[Replacement], replicas: u32) {
+    let count = match replicas {
         0 => MetadataPatch::annotation(annotation::SURGE_EVICTION_REPLICAS, None),
         groups => MetadataPatch::annotations([state::encode_surge_eviction_replicas(groups)]),
     };
-    json_patch::merge(workload, &patch.body());
+    let list = match entries {
+        [] => MetadataPatch::annotation(annotation::REPLACEMENTS, None),
+        entries => MetadataPatch::annotations([replacements::encode(entries)]),
+    };
+    for patch in [count, list] {
+        json_patch::merge(workload, &patch.body());
+    }
 }
 
 /// Returns whether `stored` contains all of `written`. Server defaults may have added fields.

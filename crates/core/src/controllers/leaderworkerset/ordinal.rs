@@ -7,4 +7,5 @@ mod events;
 pub(crate) mod groups;
 pub mod rollout;
 pub(super) mod status;
+mod surge;
 pub(super) mod verdict;

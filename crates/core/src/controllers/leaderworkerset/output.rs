@@ -6,6 +6,7 @@ use super::ordinal::status::OrdinalStatusInput;
 use super::template::selection::TemplateSource;
 use crate::gang_scheduling::condition::SchedulingStatus;
 use crate::model::Uid;
+use crate::model::state::replacements::Replacement;
 use crate::plan::Plan;
 use crate::status::template_check::Rejection;
 
@@ -47,6 +48,8 @@ pub(crate) struct LwsStatusInput {
     pub scheduling: Option<SchedulingStatus>,
     /// The next `status.unreplacedGroups`: the terminating groups that get no replacement.
     pub unreplaced_groups: Vec<String>,
+    /// The groups that are being replaced before or after their eviction.
+    pub replacements: Vec<Replacement>,
 }
 
 impl LwsStatusInput {

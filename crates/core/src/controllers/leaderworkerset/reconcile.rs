@@ -20,7 +20,7 @@ use super::steps::{LEFTOVER_REQUEUE_DELAY, lower_deletion_cost, write_restart_co
 use super::template::selection::{self, TemplateSource};
 use super::template::{revisions, template_check};
 use super::verdict::{LeaderRollout, LwsVerdict};
-use super::{children, events, ordinal, ownership, start};
+use super::{children, events, eviction_surge, ordinal, ownership, start};
 use crate::model::availability::until_next;
 use crate::model::{Kind, Lws, Target};
 use crate::plan::batch::truncate_messages;
@@ -86,6 +86,7 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
         workload: verdict.workload.as_ref().and_then(|it| it.write.clone()),
         scheduling,
         unreplaced_groups,
+        replacements: verdict.replacements.entries.clone(),
     };
 
     let surge_eviction_wait = match template.source {
@@ -95,6 +96,7 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
     let delays = [
         next_timer(snapshot, now),
         surge_eviction_wait,
+        verdict.replacements.requeue_after,
         mutated_write::requeue_delay(&context, now),
     ];
     let mut plan = Plan {
@@ -179,6 +181,10 @@ fn emit(
     }
     // The workarounds come last, because a failure in one of them skips all later steps.
     plan.steps.extend(workarounds);
+    for group in &verdict.replacements.releases {
+        plan.steps
+            .extend(eviction_surge::release(context.lws, group));
+    }
 }
 
 /// Returns a conditional write of the LWS, which fails if the cached LWS is stale and so prevents

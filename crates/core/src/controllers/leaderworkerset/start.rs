@@ -25,6 +25,7 @@ use super::snapshot::LwsSnapshot;
 use crate::controllers::awaited_domain::AwaitedDomain;
 use crate::controllers::hash_leaders::LeaderState;
 use crate::model::state::reclaims;
+use crate::model::state::replacements::State;
 use crate::model::{Pod, state};
 use crate::plan::RecordedFailure;
 
@@ -68,6 +69,10 @@ pub(crate) enum WaitReason {
     /// would take them back.
     // Test: `replacement_of_a_reclaimed_group_waits_until_the_entry_or_the_policy_ends`.
     Reclaimed,
+    /// Another group serves in place of this one, and more urgent groups need the nodes, or this
+    /// group does not fit.
+    // Test: `extra_groups_start_in_the_order_of_their_urgency`.
+    ExtraGroup(State),
     /// The group that this leader replaces is still terminating and occupies its nodes. With Hash
     /// identity, the leader waits for that under `groupReplacementPolicy: PostTermination`.
     // Test: `leader_waits_for_the_workers_of_its_index_unless_nothing_deletes_them`.
@@ -106,8 +111,13 @@ pub(crate) type Starts<'a> = Vec<(&'a Arc<Pod>, Start)>;
 ///
 /// `start_decisions` holds the preliminary decisions that depend on `groupIdentity`, from
 /// [`ordinal_start_decisions`] or `hash::replacement::start_decisions`. This function adds the
-/// checks that both identities share.
-pub(super) fn decide<'a>(snapshot: &LwsSnapshot, start_decisions: Starts<'a>) -> Starts<'a> {
+/// checks that both identities share. `extra_groups` names the leaders that must leave the nodes to
+/// more urgent groups, with what each waits for.
+pub(super) fn decide<'a>(
+    snapshot: &LwsSnapshot,
+    start_decisions: Starts<'a>,
+    extra_groups: &BTreeMap<String, State>,
+) -> Starts<'a> {
     let gates = &snapshot.gates;
     let mut order = gates.order.clone();
     let mut batches: BTreeMap<&str, usize> = BTreeMap::new();
@@ -118,6 +128,8 @@ pub(super) fn decide<'a>(snapshot: &LwsSnapshot, start_decisions: Starts<'a>) ->
         let batch_size = batches.entry(revision).or_default();
         let start = if let Start::Wait(reason) = decision {
             Start::Wait(reason)
+        } else if let Some(state) = extra_groups.get(&*leader.key().name) {
+            Start::Wait(WaitReason::ExtraGroup(*state))
         } else if !snapshot.owns_leader(leader) || gates.with_orphaned_workers.contains(uid) {
             Start::Wait(WaitReason::NotOwned)
         } else if state::has_own_service(&leader.meta) && !gates.with_service.contains(uid) {
@@ -212,6 +224,10 @@ impl fmt::Display for WaitReason {
                 f.write_str("for restartBackoff, because the previous leader has failed")
             }
             Self::Reclaimed => f.write_str("until other groups use the reclaimed capacity"),
+            Self::ExtraGroup(State::WaitingForTurn) => {
+                f.write_str("until more urgent groups have their nodes")
+            }
+            Self::ExtraGroup(_) => f.write_str("for enough free nodes for its whole group"),
             // The wording is that of the upstream Go controller.
             Self::OldGroupTerminating { groups } => write!(
                 f,

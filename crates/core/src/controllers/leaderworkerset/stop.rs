@@ -24,6 +24,23 @@ pub(crate) struct NewGroups {
 impl StopCause {
     /// Returns why a rollout that is in progress must stop, or `None` if it may continue.
     pub(super) fn assess(context: &LwsContext<'_>, new: NewGroups, now: Timestamp) -> Option<Self> {
+        let (lws, key) = (context.lws, &context.revision.key);
+        let set = &context.snapshot.surge_evictions;
+        // Test: `drain_during_a_failing_rollout_gets_an_old_surge_group`.
+        let is_replacing = lws.is_failing(key)
+            && !lws.was_ever_available(key)
+            && set.needs_surge_group(now)
+            && set.available(now).next().is_some()
+            && context.limits.desired_replicas > 0;
+        Self::by_user_or_deadline(context, new, now)
+            .or(is_replacing.then_some(Self::ReplacingGroup))
+    }
+
+    fn by_user_or_deadline(
+        context: &LwsContext<'_>,
+        new: NewGroups,
+        now: Timestamp,
+    ) -> Option<Self> {
         let lws = context.lws;
         if context.is_paused {
             return Some(Self::Paused);

@@ -17,6 +17,7 @@ use super::template::revisions::{RevisionObject, RevisionReason};
 use super::template::template_check;
 use crate::gang_scheduling::{GangReadiness, LwsGangPlan};
 use crate::policies::disruption::budget::PdbWrite;
+use crate::policies::disruption::surge_evictions::Replacements;
 
 /// All decisions of one reconcile, in the order in which they are carried out.
 pub(super) struct LwsVerdict<'a> {
@@ -33,6 +34,8 @@ pub(super) struct LwsVerdict<'a> {
     /// The change to the leader StatefulSet or Deployment, or `None` while the gang scheduling
     /// objects are not ready.
     pub workload: Option<WorkloadVerdict<'a>>,
+    /// The groups that are being replaced before or after their eviction.
+    pub replacements: Replacements,
     /// The changes to the PodDisruptionBudget.
     pub pdbs: Vec<PdbWrite<'a>>,
     /// The workloads that must retry the creation of a rejected pod.
@@ -58,14 +61,20 @@ impl<'a> LwsVerdict<'a> {
     /// Makes all decisions for the template in `context` and the next step of its `rollout`.
     pub fn decide(context: &LwsContext<'a>, rollout: &LeaderRollout<'a>, now: Timestamp) -> Self {
         let snapshot = context.snapshot;
+        let replacements = match rollout {
+            LeaderRollout::Ordinal(rollout) => rollout.replacements.clone(),
+            LeaderRollout::Hash(rollout) => rollout.replacements.clone(),
+        };
         let (starts, counts, next_step) = match rollout {
             LeaderRollout::Ordinal(rollout) => {
-                let starts = start::decide(snapshot, start::ordinal_start_decisions(snapshot, now));
+                let decisions = start::ordinal_start_decisions(snapshot, now);
+                let starts = start::decide(snapshot, decisions, &replacements.gated);
                 let counts = CountsVerdict::for_ordinal(context, rollout.next.replicas);
                 (starts, counts, Some(rollout.next))
             }
             LeaderRollout::Hash(rollout) => {
-                let starts = start::decide(snapshot, rollout.start_decisions(context, now));
+                let decisions = rollout.start_decisions(context, now);
+                let starts = start::decide(snapshot, decisions, &replacements.gated);
                 let counts = CountsVerdict::for_hash(context, &start::starting(&starts));
                 (starts, counts, None)
             }
@@ -95,6 +104,7 @@ impl<'a> LwsVerdict<'a> {
             needs_dry_run: template_check::is_needed(context),
             gangs,
             workload,
+            replacements,
             pdbs,
             retry,
         }

@@ -54,6 +54,17 @@ impl Pool {
         Self::of_template(template, lws, cache)
     }
 
+    /// Returns a value that is equal for two sets whose workers select the same nodes, so that
+    /// their pool needs to be computed only once.
+    pub fn key(lws: &Lws) -> (Vec<String>, [Option<String>; 3]) {
+        let template = &lws.spec.leader_worker_template.worker_template;
+        let fields = ["nodeSelector", "affinity", "tolerations"];
+        (
+            devices(template).into_keys().collect(),
+            fields.map(|name| template.spec_field(name).map(|it| it.to_string())),
+        )
+    }
+
     /// Returns the nodes that could run the pods of `template`, a leader or worker template from
     /// any revision of `lws`.
     pub fn of_template(template: &PodTemplate, lws: &Lws, cache: &Cache) -> Self {

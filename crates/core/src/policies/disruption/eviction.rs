@@ -358,7 +358,8 @@ fn await_replacement(
             left.as_secs_f64().ceil(),
             leader.key().name
         );
-        match surge_evictions.surge_group_lacks() {
+        let entry = surge_evictions.eviction_of(leader);
+        match entry.and_then(|it| surge_evictions.surge_group_lacks(it)) {
             Some(capacity) => {
                 format!(
                     "{wait}; the surge group has no {capacity}, so add {capacity} for one group"
@@ -367,17 +368,15 @@ fn await_replacement(
             None => wait,
         }
     };
+    let renewal = surge_evictions.renewal(leader, now);
     let (time, refusal) = match surge_evictions.stage(leader, now)? {
-        SurgeEvictionStage::Waiting(left) => return Some(EvictionDecision::Refuse(message(left))),
-        SurgeEvictionStage::Unmarked => (now, Some(message(surge_evictions.wait))),
-        SurgeEvictionStage::Replaced => (surge_evictions.renewal(leader, now)?, None),
-        SurgeEvictionStage::TimedOut => match (
-            surge_evictions.renewal(leader, now),
-            surge_evictions.reason_to_stay(leader),
-        ) {
-            (Some(time), refusal) => (time, refusal),
-            (None, refusal) => return refusal.map(EvictionDecision::Refuse),
-        },
+        SurgeEvictionStage::Unmarked => (Some(now), Some(message(surge_evictions.wait))),
+        SurgeEvictionStage::Waiting(left) => (renewal, Some(message(left))),
+        SurgeEvictionStage::Replaced => (renewal, None),
+        SurgeEvictionStage::TimedOut => (renewal, surge_evictions.reason_to_stay(leader)),
+    };
+    let Some(time) = time else {
+        return refusal.map(EvictionDecision::Refuse);
     };
     // Record in the leader's annotation whether a drain caused the eviction. If so, lws can remove
     // an unscheduled surge group as soon as the node is uncordoned.

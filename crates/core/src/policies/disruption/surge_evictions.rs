@@ -5,14 +5,24 @@
 //!
 //! 1. The webhook refuses the first eviction, and *marks* the leader: it writes the time into the
 //!    leader's eviction-request annotation.
-//! 2. The LeaderWorkerSet controller adds a surge group, in its module `eviction_surge`.
-//! 3. The webhook allows the client's retry once the surge group is available, or the wait is over.
+//! 2. The LeaderWorkerSet controller records a [`Replacement`], and adds a surge group for it.
+//! 3. The webhook allows the client's retry once the replacement is available, or the wait is over.
 //!
 //! Nothing tells lws that a client has stopped retrying, so the annotation expires after twice the
 //! wait, unless retries renew it. An unscheduled surge group is removed earlier, when the node is
 //! uncordoned.
+//!
+//! # Reading order
+//!
+//! 1. `observe` reads a set's groups and its stored replacements into [`SurgeEvictions`].
+//! 2. `pairing` decides which group replaces which.
+//! 3. `progress` decides what each replacement waits for, and when its wait starts again.
+//! 4. `queue` orders the groups of all sets that need the same nodes.
 
-mod rollout_wait;
+mod observe;
+mod pairing;
+mod progress;
+mod queue;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,15 +30,17 @@ use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 use lws_api::leaderworkerset::GroupIdentity;
-use lws_api::names::{ds_label, label};
 
-use super::groups::{is_drained, is_serving, max_unavailable, newly_unready_until};
-use crate::cache::{Cache, RoleScope};
+pub(crate) use self::observe::eviction_surge_of;
+pub(crate) use self::pairing::{RolloutFacts, RolloutPhase};
+pub(crate) use self::progress::Replacements;
+pub use self::queue::Queue;
+use self::queue::after;
 use crate::model::availability::until_next;
-use crate::model::numbers::{count, unsigned};
-use crate::model::{IgnoredContainers, Lws, Members, Meta, Placement, Pod, clock, state};
-use crate::policies::capacity::{self, Shortages, StableRevision, has_unusable_role};
-use crate::status::conditions::{STALLED, UPDATE_IN_PROGRESS, find_true};
+use crate::model::identity::parse_ordinal;
+use crate::model::recovery::ROLLOUT_TOLERANCE;
+use crate::model::state::replacements::{Cause, Replacement, State};
+use crate::model::{Members, Placement, Pod, clock, state};
 
 /// The minimum time for which the eviction-request annotation stays valid after
 /// `waitForReplacementSeconds` has passed. Clients retry within 10 s, so the next retry is allowed
@@ -41,15 +53,16 @@ const MIN_EXPIRY_DELAY: SignedDuration = SignedDuration::from_secs(15);
 /// surge group.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct SurgeEvictions {
+    /// The name of the set.
+    name: Arc<str>,
+    identity: GroupIdentity,
     /// `waitForReplacementSeconds`, or zero without that field.
     pub(crate) wait: SignedDuration,
-    /// Whether the set is stalled, or its rollout is paused or partitioned. New evictions then do
-    /// not wait for a surge group, but evictions that already wait continue to.
-    // Test: `pause_does_not_end_a_wait_that_has_begun`.
-    pub(crate) needs_user_action: bool,
-    /// Whether the set or its DisaggregatedSet is in a rollout. lws then adds no surge group for an
-    /// eviction.
-    pub(crate) is_rolling: bool,
+    /// Whether the set's DisaggregatedSet is rolling out its slice, or waits to begin.
+    pub(crate) is_parent_rolling: bool,
+    /// The last time at which a group of the set or its slice was scheduled, unless its revision is
+    /// failing. `None` unless an eviction was requested.
+    last_rollout_step: Option<Timestamp>,
     /// Whether the policy allows an eviction only once a surge group is available. False unless an
     /// eviction was requested.
     pub(crate) depends_on_surge_group: bool,
@@ -75,8 +88,9 @@ pub struct SurgeEvictions {
     /// The number of replicas that lws has added to the leaders' StatefulSet or Deployment, to
     /// replace groups before their eviction.
     pub(crate) eviction_surge: u32,
-    /// All groups, sorted by the time of their eviction request. Omits the indexes that a
-    /// scale-down is removing.
+    /// The entries of the annotation `replacements`, by the name of the replaced group's leader.
+    pub(crate) stored: BTreeMap<String, Replacement>,
+    /// All groups, sorted by name. Omits the indexes that a scale-down is removing.
     pub(crate) groups: Vec<ObservedGroup>,
 }
 
@@ -85,12 +99,13 @@ pub struct SurgeEvictions {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct ObservedGroup {
     pub leader: Arc<Pod>,
+    pub members: Members,
     /// The group index with `groupIdentity: Ordinal`, or `None` with `Hash`.
     pub index: Option<u32>,
     /// The time in the leader's eviction-request annotation, even if the annotation has expired.
     pub marked_at: Option<Timestamp>,
-    /// Whether the group's eviction was requested, and one of its nodes is cordoned.
-    pub is_drained: bool,
+    /// Whether a pod of the group is on a cordoned or deleted node.
+    pub is_cordoned: bool,
     /// Whether a drain requested the group's eviction, but none of its nodes is cordoned any more.
     pub has_drain_ended: bool,
     /// The time from which the group is available, or `None` if it is not serving.
@@ -98,32 +113,36 @@ pub(crate) struct ObservedGroup {
     /// If the group has just become unready, the time until which it is still protected from
     /// eviction.
     pub newly_unready_until: Option<Timestamp>,
+    pub placement: Placement,
     /// Whether the group is scheduled. Workers that wait for a ready leader are not required.
     pub is_placed: bool,
     /// Whether the scheduler has found no node for a pod of the group.
     pub is_unschedulable: bool,
-    /// Whether the group needs no further capacity, because it is scheduled or has exceeded
-    /// `maxGroupRestarts`.
-    pub needs_no_capacity: bool,
-    /// The time at which lws stops waiting for this group to start: `waitForReplacementSeconds`
-    /// after its last progress. `None` in these cases:
-    ///
-    /// - The group is serving.
-    /// - The group is terminating, or the scheduler has yet to try it.
-    /// - The group was recreated after its eviction, is scheduled, and is loading its model.
-    pub start_timeout_at: Option<Timestamp>,
+    /// Whether some pods of the group occupy nodes or quota, and the others lack capacity.
+    pub is_partially_scheduled: bool,
+    /// Whether the group serves, or its revision has been available.
+    pub has_proven_revision: bool,
+    /// Whether a user's Service selects this unavailable Ordinal group by its name or index, so
+    /// that no other group can stand in for it.
+    pub has_own_service: bool,
     /// The time from which a stuck pod, or a pod on a lost node, [blocks the
-    /// replacement](Cache::blocks_replacement_at) of this Ordinal group. `None` for a surge group.
+    /// replacement](crate::cache::Cache::blocks_replacement_at) of this Ordinal group. `None` for a
+    /// surge group.
     pub cannot_return_at: Option<Timestamp>,
 }
 
 impl ObservedGroup {
+    pub fn name(&self) -> &str {
+        &self.leader.key().name
+    }
+
     pub fn is_available(&self, now: Timestamp) -> bool {
         self.available_at.is_some_and(|time| time <= now)
     }
 
-    pub fn has_start_timed_out(&self, now: Timestamp) -> bool {
-        self.start_timeout_at.is_some_and(|time| time <= now)
+    /// Returns whether the group serves, or became unready so recently that it may only be busy.
+    pub fn may_serve(&self, now: Timestamp) -> bool {
+        self.available_at.is_some() || self.newly_unready_until > Some(now)
     }
 }
 
@@ -141,123 +160,40 @@ pub(crate) enum SurgeEvictionStage {
 }
 
 impl SurgeEvictions {
-    pub(crate) fn observe(lws: &Lws, cache: &Cache) -> Self {
-        let workload = cache.leader_workload(lws);
-        let eviction_surge = eviction_surge_of(lws, cache);
-        if lws.replacement_wait().is_none() && eviction_surge == 0 {
-            return Self::default();
-        }
-        let desired = unsigned(lws.spec.replicas());
-        let wait = lws.replacement_wait().unwrap_or_default();
-        let ignored = IgnoredContainers::of(lws.spec.failure_policy.as_ref());
-        let first_surge_group_created = cache
-            .leaders_of(lws.key())
-            .filter(|leader| index_of(lws, leader) >= Some(desired))
-            .filter_map(|leader| leader.meta.creation_timestamp)
-            .min();
-        let mut groups = Vec::new();
-        for leader in cache.leaders_of(lws.key()) {
-            let index = index_of(lws, leader);
-            // Skip an index that a scale-down is removing. Otherwise, its group would be kept as a
-            // surge group.
-            // Test:
-            // `scheduled_ordinal_surge_group_stays_until_the_evicted_index_is_available_or_late`.
-            if !cache.is_member(lws, leader)
-                || index >= Some(desired.saturating_add(eviction_surge))
-            {
-                continue;
-            }
-            let members = cache.members(leader);
-            let available_at = if is_serving(lws, leader, cache) {
-                let view = cache.group_view(leader);
-                view.available_at(&members.workers, &ignored, lws.spec.min_ready_seconds)
-            } else {
-                None
-            };
-            let placement = members.placement(lws);
-            let is_placed = placement.is_scheduled();
-            // Decide whether this group is the evicted group's successor: scheduled, and newer than
-            // the surge group. A successor gets no start timeout, because loading the model can
-            // take long. Any other unready group gets one, because it may hang forever.
-            let has_returned =
-                is_placed && leader.meta.creation_timestamp > first_surge_group_created;
-            let start_timeout_at = if available_at.is_some() || has_returned {
-                None
-            } else {
-                last_progress(lws, &members).and_then(|it| it.checked_add(wait).ok())
-            };
-            let marked_at = if is_leaving_lost_node(&members, cache) {
-                None
-            } else {
-                state::eviction_requested_at(&leader.meta)
-            };
-            let is_drained = marked_at.is_some() && is_drained(&members, cache);
-            groups.push(ObservedGroup {
-                leader: leader.clone(),
-                index,
-                marked_at,
-                is_drained,
-                has_drain_ended: state::is_requested_by_drain(&leader.meta) && !is_drained,
-                available_at,
-                newly_unready_until: newly_unready_until(lws, &members, cache),
-                is_placed,
-                is_unschedulable: placement == Placement::Unschedulable,
-                needs_no_capacity: needs_no_capacity(lws, &members),
-                start_timeout_at,
-                cannot_return_at: match index {
-                    Some(index) if index < desired && available_at.is_none() => {
-                        cannot_return_at(lws, leader, cache)
-                    }
-                    Some(_) | None => None,
-                },
-            });
-        }
-        groups.sort_by_key(|group| group.marked_at);
-        let stable = StableRevision::observe(lws, cache);
-        let is_rolling = is_rolling(lws, workload, stable.as_ref(), cache);
-        let is_marked = groups.iter().any(|group| group.marked_at.is_some());
-        Self {
-            wait,
-            needs_user_action: stable.is_none() && needs_user_action(lws, is_rolling, cache),
-            is_rolling,
-            depends_on_surge_group: is_marked && max_unavailable(lws, cache) == 0,
-            lacks_nodes: is_marked
-                && competing_peers(lws, cache)
-                    .into_iter()
-                    .any(|set| lacks_nodes(set, cache)),
-            overcommitted_role: if is_marked {
-                overcommitted_role(lws, cache)
-            } else {
-                None
-            },
-            failing_since: workload.and_then(|it| lws.failing_since(it.label(label::REVISION))),
-            is_beside_failed_rollout: eviction_surge > 0
-                && (stable.is_some() || cache.peers_of(lws).any(|it| has_unusable_role(it, cache))),
-            has_one_group: is_marked && replicas_of_role(lws, cache) == 1,
-            exceeds_quota: lws.exceeds_quota(),
-            desired,
-            eviction_surge,
-            groups,
-        }
+    /// Returns the group whose leader has this name.
+    pub(crate) fn group(&self, name: &str) -> Option<&ObservedGroup> {
+        let position = self.groups.binary_search_by(|it| it.name().cmp(name));
+        self.groups.get(position.ok()?)
     }
 
-    /// Returns how much longer the eviction of `group` must wait, which is negative once the wait
-    /// is over. Returns `None` if the leader's eviction-request annotation is missing or has
-    /// expired.
-    pub(crate) fn time_left(
-        &self,
-        group: &ObservedGroup,
-        now: Timestamp,
-    ) -> Option<SignedDuration> {
-        let marked_at = group.marked_at?;
-        let left = self.wait - now.duration_since(marked_at);
-        if self.wait.is_zero()
-            || -left >= self.expiry_delay()
-            || clock::is_implausible(marked_at, now)
-        {
-            return None;
-        }
-        Some(left)
+    /// Returns the stored entry of the group whose leader has this name.
+    fn entry(&self, name: &str) -> Option<&Replacement> {
+        self.stored.get(name)
+    }
+
+    fn leader_name(&self, index: u32) -> String {
+        format!("{}-{index}", self.name)
+    }
+
+    /// Returns the index of the Ordinal group whose leader has this name.
+    pub(crate) fn index_of(&self, name: &str) -> Option<u32> {
+        let (set, index) = parse_ordinal(name)?;
+        let is_own = self.identity == GroupIdentity::Ordinal && *set == *self.name;
+        is_own.then_some(index)
+    }
+
+    /// Returns when the eviction-request annotation of `group` expires.
+    fn mark_expiry(&self, group: &ObservedGroup) -> Option<Timestamp> {
+        Some(after(group.marked_at?, self.wait + self.expiry_delay()))
+    }
+
+    /// Returns whether the leader of `group` has a valid eviction-request annotation.
+    pub(crate) fn is_marked(&self, group: &ObservedGroup, now: Timestamp) -> bool {
+        !self.wait.is_zero()
+            && self.mark_expiry(group) > Some(now)
+            && !group
+                .marked_at
+                .is_some_and(|it| clock::is_implausible(it, now))
     }
 
     /// Returns how long the eviction-request annotation stays valid after
@@ -267,8 +203,8 @@ impl SurgeEvictions {
     }
 
     /// Returns a new time for the eviction-request annotation of `leader`, if the annotation needs
-    /// renewal. The time is backdated, so that `waitForReplacementSeconds` does not start again. If
-    /// the annotation expired while a budget blocks the drain, lws would remove the surge group.
+    /// renewal. The time is backdated, so that the annotation expires one wait after the last retry.
+    /// If it expired while the client still retries, lws would remove the surge group.
     // Test: `eviction_of_a_worker_marks_the_leader_and_waits_unless_it_is_urgent_or_a_dry_run`.
     pub(crate) fn renewal(&self, leader: &Pod, now: Timestamp) -> Option<Timestamp> {
         let renewed = now.checked_sub(self.wait).ok()?;
@@ -276,28 +212,23 @@ impl SurgeEvictions {
         (elapsed > self.expiry_delay() / 3).then_some(renewed)
     }
 
-    /// Returns the groups whose leader has a valid eviction-request annotation, oldest request
-    /// first. Includes terminating groups.
+    /// Returns the groups whose leader has a valid eviction-request annotation. Includes
+    /// terminating groups.
     pub(crate) fn marked(&self, now: Timestamp) -> impl Iterator<Item = &ObservedGroup> {
-        let groups = self.groups.iter();
-        groups.filter(move |group| self.time_left(group, now).is_some())
+        self.groups.iter().filter(move |it| self.is_marked(it, now))
     }
 
-    /// Counts the Ordinal groups that get a surge group because a stuck or lost pod blocks their
-    /// replacement.
-    pub(crate) fn lost_indexes(&self, now: Timestamp) -> u32 {
-        if self.wait.is_zero() || self.needs_user_action {
-            return 0;
-        }
-        let times = self.groups.iter().filter_map(|it| it.cannot_return_at);
-        count(times.filter(|time| *time <= now))
+    /// Returns whether a stuck or lost pod keeps an Ordinal group from being recreated, so that the
+    /// group gets a surge group.
+    pub(crate) fn cannot_return(&self, group: &ObservedGroup, now: Timestamp) -> bool {
+        !self.wait.is_zero() && group.cannot_return_at.is_some_and(|time| time <= now)
     }
 
     /// Returns whether the set has a surge group for an eviction, or would get one if no rollout
     /// were in progress.
     pub(crate) fn needs_surge_group(&self, now: Timestamp) -> bool {
         self.eviction_surge > 0
-            || self.lost_indexes(now) > 0
+            || self.groups.iter().any(|it| self.cannot_return(it, now))
             || self.marked(now).any(|it| !it.has_drain_ended)
     }
 
@@ -306,36 +237,55 @@ impl SurgeEvictions {
         self.groups.iter().filter(move |it| it.is_available(now))
     }
 
+    /// Returns whether `group` serves, so that the other group of `entry` may leave.
+    ///
+    /// A group on a cordoned node replaces nothing, because the node is about to be removed. The
+    /// exception is a group whose own eviction was requested later, and so waits for a replacement
+    /// in turn. Without it, the two groups would wait for each other.
+    // Test: `group_waits_until_its_replacement_is_available_or_the_wait_is_over`.
+    fn can_replace(&self, group: &ObservedGroup, entry: &Replacement, now: Timestamp) -> bool {
+        if !self.is_marked(group, now) {
+            return group.is_available(now) && !group.is_cordoned;
+        }
+        let own = self.entry(group.name());
+        let is_later = |own: &Replacement| (own.since, &own.group) > (entry.since, &entry.group);
+        group.is_available(now) && own.is_some_and(|it| it.cause == Cause::Eviction && is_later(it))
+    }
+
     /// Returns how far the eviction of `leader` is in its wait for a replacement (surge) group.
     /// Returns `None` if the eviction need not wait at all.
-    // Test: `group_waits_until_it_has_its_own_surge_group_or_the_wait_is_over`.
+    // Test: `group_waits_until_its_replacement_is_available_or_the_wait_is_over`.
     pub(crate) fn stage(&self, leader: &Pod, now: Timestamp) -> Option<SurgeEvictionStage> {
-        let is_requested = |group: &ObservedGroup| group.leader.meta.uid == leader.meta.uid;
-        let group = self.groups.iter().find(|group| is_requested(group))?;
+        let group = self.group(&leader.key().name)?;
         // Test: `newly_unready_group_waits_for_a_surge_group_like_a_ready_one`.
-        let is_newly_unready = group.newly_unready_until > Some(now);
-        if self.wait.is_zero() || (group.available_at.is_none() && !is_newly_unready) {
+        if self.wait.is_zero() || !group.may_serve(now) {
             return None;
         }
-        let Some(left) = self.time_left(group, now) else {
-            return (!self.needs_user_action).then_some(SurgeEvictionStage::Unmarked);
+        if !self.is_marked(group, now) {
+            return Some(SurgeEvictionStage::Unmarked);
+        }
+        let end = match self.eviction_of(leader) {
+            Some(entry) => {
+                let replacement = entry.replacement.as_deref().and_then(|it| self.group(it));
+                if replacement.is_some_and(|it| self.can_replace(it, entry, now)) {
+                    return Some(SurgeEvictionStage::Replaced);
+                }
+                entry.wait_end(self.wait)
+            }
+            // The controller has not recorded the request yet, or cannot write the workload.
+            None => after(group.marked_at?, self.wait),
         };
-        // Count at most `eviction_surge` of the groups above `spec.replicas`. The rest belong to a
-        // rollout, or are being scaled down.
-        let available = count(self.available(now)).saturating_add(is_newly_unready.into());
-        let above_replicas = available.saturating_sub(self.desired);
-        let available_surge_groups = above_replicas.min(self.eviction_surge);
-        // Reserve one surge group for each earlier eviction request, so that concurrent evictions
-        // cannot share a surge group.
-        let older = self.marked(now).take_while(|other| !is_requested(other));
-        let reserved = count(older.filter(|other| other.available_at.is_some()));
-        Some(if reserved < available_surge_groups {
-            SurgeEvictionStage::Replaced
-        } else if left.is_positive() {
-            SurgeEvictionStage::Waiting(left)
+        Some(if end > now {
+            SurgeEvictionStage::Waiting(end.duration_since(now))
         } else {
             SurgeEvictionStage::TimedOut
         })
+    }
+
+    /// Returns the stored entry for the eviction of `leader`.
+    pub(crate) fn eviction_of(&self, leader: &Pod) -> Option<&Replacement> {
+        let entry = self.entry(&leader.key().name);
+        entry.filter(|it| it.cause == Cause::Eviction)
     }
 
     /// Returns a message if the eviction of `leader` must still be refused after
@@ -349,178 +299,70 @@ impl SurgeEvictions {
         ))
     }
 
-    /// Returns what the surge group lacks, "quota" or "nodes", for use in a message.
+    /// Returns what the replacement of `entry` lacks, "quota" or "nodes", for use in a message.
     // Test: `refusal_says_that_the_surge_group_has_no_nodes`.
-    pub(crate) fn surge_group_lacks(&self) -> Option<&'static str> {
-        let provided = count(self.groups.iter().filter(|group| group.needs_no_capacity));
-        if self.eviction_surge == 0 || self.lacks_nodes || provided > self.desired {
-            None
-        } else if self.exceeds_quota {
-            Some("quota")
-        } else if self.groups.iter().any(|group| group.is_unschedulable) {
-            Some("nodes")
-        } else {
-            None
-        }
+    pub(crate) fn surge_group_lacks(&self, entry: &Replacement) -> Option<&'static str> {
+        let capacity = if self.exceeds_quota { "quota" } else { "nodes" };
+        (entry.state == State::WaitingForNodes).then_some(capacity)
     }
 
-    /// Returns the delay until the next timeout, such as the end of a wait or the expiry of an
-    /// eviction-request annotation.
+    /// Returns the delay until the next check, if a rollout must not begin yet because a group is
+    /// being replaced. The rollout would remove the surge group. If a bad revision then took that
+    /// group's nodes, the evicted group could not be scheduled again.
+    ///
+    /// The new template may repair the set, so the rollout does not wait if no group serves, the
+    /// set `is_stalled`, or the surge group's revision has been failing for a minute.
+    // Tests: `rollout_waits_only_for_a_replacement_that_is_under_way`,
+    // `bad_rollout_begins_after_the_surge_eviction`,
+    // `fix_replaces_a_surge_group_that_cannot_start`.
+    pub(crate) fn rollout_wait(&self, is_stalled: bool, now: Timestamp) -> Option<Duration> {
+        let gives_up_at = self.failing_since.map(|it| after(it, ROLLOUT_TOLERANCE));
+        if self.eviction_surge == 0
+            || gives_up_at.is_some_and(|time| time <= now)
+            || (is_stalled && !self.is_beside_failed_rollout)
+            || !self.groups.iter().any(|it| it.may_serve(now))
+        {
+            return None;
+        }
+        let rollout = RolloutFacts {
+            phase: RolloutPhase::Pending,
+            max_surge: 0,
+            surge_groups: 0,
+        };
+        let is_under_way = |entry: &Replacement| {
+            let group = self.group(&entry.group);
+            match entry.cause {
+                Cause::Eviction => group.is_some_and(|it| {
+                    !it.has_drain_ended
+                        && (entry.replacement.is_some() || it.leader.meta.is_terminating())
+                }),
+                Cause::Recreation => !matches!(
+                    entry.state,
+                    State::WaitingForTurn | State::WaitingForNodes | State::Available
+                ),
+                Cause::StuckPod | Cause::Rollout => false,
+            }
+        };
+        let entries = self.pair(rollout, now).into_iter().map(|it| it.entry);
+        let ends = entries
+            .filter(is_under_way)
+            .map(|it| after(it.progress_time, self.wait.saturating_mul(2)));
+        let delay = until_next(ends, now)?;
+        Some(until_next(gives_up_at, now).map_or(delay, |it| it.min(delay)))
+    }
+
+    /// Returns the delay until the state of a group changes by itself, for example because its
+    /// eviction-request annotation expires.
     pub(crate) fn requeue_after(&self, now: Timestamp) -> Option<Duration> {
-        let marks = self.marked(now).filter_map(|group| group.marked_at);
-        let ages = [self.wait, self.wait + self.expiry_delay()];
-        let ends = marks.flat_map(|time| ages.map(|age| time.checked_add(age).ok()));
-        let ends = ends.chain(self.groups.iter().map(|group| group.cannot_return_at));
-        // The timeouts of unready groups only decide whether to keep a surge group, so ignore them
-        // if there is none.
-        if self.eviction_surge == 0 {
-            return until_next(ends.flatten(), now);
-        }
-        let timeouts = self
-            .groups
-            .iter()
-            .flat_map(|it| [it.start_timeout_at, it.newly_unready_until]);
-        until_next(ends.chain(timeouts).flatten(), now)
+        let times = self.groups.iter().flat_map(|group| {
+            // A newly unready group only decides whether a surge group is kept.
+            let recovery = group
+                .newly_unready_until
+                .filter(|_| self.eviction_surge > 0);
+            [self.mark_expiry(group), group.cannot_return_at, recovery]
+        });
+        until_next(times.flatten(), now)
     }
-}
-
-/// Returns whether a terminating group has a pod on a lost node. Such a pod cannot finish
-/// terminating, so lws treats the group's eviction as finished.
-// Test: `surge_eviction_ends_if_the_drained_node_is_lost`.
-fn is_leaving_lost_node(group: &Members, cache: &Cache) -> bool {
-    group.leader.meta.is_terminating() && group.pods().any(|pod| cache.lost_node_of(pod).is_some())
-}
-
-/// Returns another role whose pending groups would permanently take the nodes of an evicted group
-/// of `lws`. Such a role has more pending groups than its `disruptionPolicy` allows to be down, for
-/// example after a scale-up. The role of `lws` needs no check, because its own pending groups make
-/// its budget refuse the eviction.
-// Test: `drain_gives_no_nodes_to_the_scale_up_of_another_role`.
-fn overcommitted_role(lws: &Lws, cache: &Cache) -> Option<Box<str>> {
-    let mut waiting: BTreeMap<&str, u32> = BTreeMap::new();
-    for peer in competing_peers(lws, cache) {
-        let role = peer.meta.label(ds_label::ROLE);
-        if role == lws.meta.label(ds_label::ROLE) || !cache.has_disruption_policy(peer) {
-            continue;
-        }
-        let groups = waiting.entry(role).or_default();
-        let lacking = count(Shortages::observe(peer, cache).groups.iter());
-        *groups += lacking.saturating_sub(eviction_surge_of(peer, cache));
-        if *groups > max_unavailable(peer, cache) {
-            return Some(role.into());
-        }
-    }
-    None
-}
-
-fn cannot_return_at(lws: &Lws, leader: &Pod, cache: &Cache) -> Option<Timestamp> {
-    // A group that has exceeded `maxGroupRestarts` is meant to stay down, so it gets no surge
-    // group.
-    if leader.is_exhausted() {
-        return None;
-    }
-    let pods = cache.pods_with_index(lws.key(), leader.meta.label(label::GROUP_INDEX));
-    pods.filter(|pod| cache.is_member(lws, pod))
-        .filter_map(|pod| cache.blocks_replacement_at(lws, pod))
-        .min()
-}
-
-/// Returns `lws` and the sets that compete with it for nodes. Omits a revision that cannot serve
-/// because one of its roles is down, since that revision must release its nodes anyway.
-fn competing_peers<'a>(lws: &'a Lws, cache: &'a Cache) -> Vec<&'a Lws> {
-    let mut peers = capacity::competing_peers(lws, cache);
-    peers.retain(|peer| !has_unusable_role(peer, cache));
-    peers
-}
-
-fn replicas_of_role(lws: &Lws, cache: &Cache) -> i32 {
-    let sets = RoleScope::of(lws, cache).sets;
-    let replicas = sets.iter().map(|set| set.spec.replicas());
-    replicas.fold(0, i32::saturating_add)
-}
-
-/// Returns how many surge groups the set has been given for evictions.
-pub(crate) fn eviction_surge_of(lws: &Lws, cache: &Cache) -> u32 {
-    cache
-        .leader_workload(lws)
-        .map_or(0, state::surge_eviction_replicas)
-}
-
-fn index_of(lws: &Lws, leader: &Pod) -> Option<u32> {
-    match lws.spec.group_identity() {
-        GroupIdentity::Ordinal => leader.meta.group_index(),
-        GroupIdentity::Hash => None,
-    }
-}
-
-/// Returns whether a group needs no further capacity: it is scheduled, or it has exceeded
-/// `maxGroupRestarts` and stays down.
-fn needs_no_capacity(lws: &Lws, group: &Members) -> bool {
-    group.leader.is_exhausted() || group.placement(lws).is_scheduled()
-}
-
-/// Returns whether one of the `spec.replicas` groups of `lws` is missing or still needs capacity.
-fn lacks_nodes(lws: &Lws, cache: &Cache) -> bool {
-    let desired = unsigned(lws.spec.replicas());
-    let provided = cache
-        .leaders_of(lws.key())
-        .filter(|leader| cache.is_member(lws, leader) && index_of(lws, leader) < Some(desired))
-        .filter(|leader| needs_no_capacity(lws, &cache.members(leader)));
-    count(provided) < desired
-}
-
-/// Returns the last time at which a pod of the group was created, bound or found unschedulable.
-/// Returns `None` if the group is terminating, or the scheduler has yet to try its pods.
-fn last_progress(lws: &Lws, group: &Members) -> Option<Timestamp> {
-    // A group that has exceeded `maxGroupRestarts` never starts again, so return a time that lets
-    // its start time out. Otherwise, the surge group that stands in for it would stay until the
-    // user acts.
-    // Test: `scheduled_ordinal_surge_group_stays_until_the_evicted_index_is_available_or_late`.
-    if group.placement(lws).is_in_transit() && !group.leader.is_exhausted() {
-        return None;
-    }
-    let times = group.pods().flat_map(|pod| {
-        [
-            pod.meta.creation_timestamp,
-            pod.unschedulable_since,
-            pod.conditions.scheduled_at(),
-        ]
-    });
-    times.flatten().max()
-}
-
-fn is_rolling(
-    lws: &Lws,
-    workload: Option<&Meta>,
-    stable: Option<&StableRevision>,
-    cache: &Cache,
-) -> bool {
-    let revision = lws.meta.label(ds_label::REVISION);
-    let runs_other_revision = |peer: &Lws| {
-        peer.spec.replicas() > 0
-            && peer.meta.label(ds_label::REVISION) != revision
-            && !has_unusable_role(peer, cache)
-    };
-    // Ignore `UpdateInProgress` if lws has restored the old template after a failed rollout. The
-    // condition stays true then, although no rollout runs.
-    let is_updating = find_true(&lws.status.conditions, UPDATE_IN_PROGRESS).is_some()
-        && !stable.is_some_and(|it| it.is_in_use);
-    workload.and_then(state::rollout_baseline).is_some()
-        || is_updating
-        || cache.peers_of(lws).any(runs_other_revision)
-}
-
-/// Returns whether the set is stalled, or its rollout is paused or partitioned. No surge group is
-/// expected until the user acts, so an eviction should not wait for one.
-// Tests: `no_group_waits_without_the_field_or_in_a_set_that_needs_user_action`,
-// `no_group_waits_in_a_stopped_rollout_of_its_disaggregated_set`.
-fn needs_user_action(lws: &Lws, is_rolling: bool, cache: &Cache) -> bool {
-    let ds = RoleScope::of(lws, cache).role.map(|(ds, _)| ds);
-    let is_ds_stopped = ds.is_some_and(|ds| {
-        state::is_ds_paused(&ds.meta) || find_true(&ds.status.conditions, STALLED).is_some()
-    });
-    let is_stopped = is_ds_stopped || state::is_lws_paused(&lws.meta) || lws.spec.partition() > 0;
-    (is_rolling && is_stopped) || find_true(&lws.status.conditions, STALLED).is_some()
 }
 
 #[cfg(test)]

@@ -46,21 +46,28 @@ pub(super) struct HashStop<'a> {
 }
 
 impl<'a> HashStop<'a> {
-    /// Decides how to scale the Deployment during a rollout that is paused or past its deadline.
-    /// Returns `None` if there is no such rollout.
-    pub fn decide(context: &LwsContext<'a>, now: Timestamp) -> Option<Self> {
-        let (snapshot, limits) = (context.snapshot, context.limits);
-        let deployment = context
-            .workload
-            .owned()
-            .and(snapshot.deployment.as_deref())?;
+    /// Returns why the rollout is stopped, or `None` if it is not, or if there is no rollout.
+    pub fn cause(context: &LwsContext<'_>, now: Timestamp) -> Option<StopCause> {
         // Without old groups, pausing the Deployment would protect nothing, so leave it running.
         // Test: `deployment_is_paused_only_while_it_has_old_groups`.
-        if !has_old_replicas(context) {
+        if context.workload.owned().is_none() || !has_old_replicas(context) {
             return None;
         }
-        let new = new_groups(context, now);
-        let cause = StopCause::assess(context, new, now)?;
+        StopCause::assess(context, new_groups(context, now), now)
+    }
+
+    /// Decides how to scale the Deployment of a stopped rollout. The `eviction_surge` groups that
+    /// replace evicted ones are added like those of a scale-up.
+    pub fn decide(context: &LwsContext<'a>, cause: StopCause, eviction_surge: u32) -> Option<Self> {
+        let snapshot = context.snapshot;
+        let deployment = snapshot.deployment.as_deref()?;
+        let limits = RolloutLimits {
+            desired_replicas: context
+                .limits
+                .desired_replicas
+                .saturating_add(eviction_surge),
+            ..context.limits
+        };
         let replica_sets: Vec<_> = active(snapshot)
             .into_iter()
             .map(|replica_set| (replica_set, ReplicaSetShare::of(replica_set, context)))
@@ -122,6 +129,23 @@ pub(super) fn has_old_replicas(context: &LwsContext<'_>) -> bool {
         [only] => only.meta.label(label::REVISION) != context.revision.key,
         [_, _, ..] => true,
     }
+}
+
+/// Returns whether several ReplicaSets have replicas. Kubernetes then runs `maxSurge` more groups
+/// in a paused Deployment.
+pub(super) fn has_several_revisions(snapshot: &LwsSnapshot) -> bool {
+    active(snapshot).len() > 1
+}
+
+/// Returns whether a scale-down by one replica would delete a serving group in favor of one that
+/// does not serve. Kubernetes takes the replica from the largest ReplicaSet, or the oldest of the
+/// largest.
+pub(super) fn would_lose_serving_group(context: &LwsContext<'_>) -> bool {
+    let replica_sets = active(context.snapshot).into_iter().rev();
+    let shares = Vec::from_iter(replica_sets.map(|it| ReplicaSetShare::of(it, context)));
+    let largest = shares.iter().max_by_key(|it| it.replicas);
+    sum(shares.iter().map(|it| it.ready)) <= context.limits.desired_replicas
+        && largest.is_some_and(|it| it.ready >= it.replicas)
 }
 
 /// Returns the ReplicaSets that have replicas, oldest first.

@@ -7,23 +7,22 @@ use super::baseline::{baseline, lowered_floor};
 use super::min_ready;
 use super::replacement::{ReplacementInput, start_decisions, unreplaced_groups};
 use super::status::HashStatusInput;
-use super::stopped::{HashStop, has_old_replicas};
+use super::stopped::{HashStop, has_old_replicas, has_several_revisions, would_lose_serving_group};
 use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::controllers::leaderworkerset::events::scaled_while_stopped;
-use crate::controllers::leaderworkerset::eviction_surge::{self, HashEvictionSurge};
+use crate::controllers::leaderworkerset::eviction_surge::{self, HashEvictionSurge, for_hash};
 use crate::controllers::leaderworkerset::leader_workload::create_retry::CreateRetry;
 use crate::controllers::leaderworkerset::leader_workload::verdict::{
     WorkloadVerdict, assess_workload,
 };
-use crate::controllers::leaderworkerset::leader_workload::{
-    record_baseline, record_eviction_surge,
-};
+use crate::controllers::leaderworkerset::leader_workload::{record_baseline, record_replacements};
 use crate::controllers::leaderworkerset::start::Starts;
 use crate::controllers::leaderworkerset::template::stored_template::TemplateWrite;
-use crate::model::numbers::unsigned;
+use crate::model::numbers::{count, unsigned};
 use crate::model::state::reclaims;
 use crate::model::{Pod, PodGroupRef};
 use crate::plan::events::{Action, Event};
+use crate::policies::disruption::surge_evictions::{Replacements, RolloutPhase};
 use crate::resources::leader_deployment::{self, DeploymentParameters, leader_deployment};
 
 /// The decisions that pace and scale the leader Deployment in one reconcile.
@@ -36,13 +35,15 @@ pub(crate) struct HashRollout<'a> {
     not_yet_available: Vec<&'a Pod>,
     stop: Option<HashStop<'a>>,
     eviction_surge: HashEvictionSurge<'a>,
+    pub replacements: Replacements,
 }
 
 impl<'a> HashRollout<'a> {
     /// Determines how many groups must stay available.
     pub fn decide(context: &LwsContext<'a>, now: Timestamp) -> Self {
         let (snapshot, limits, revision) = (context.snapshot, context.limits, &context.revision);
-        let baseline = baseline(snapshot, limits, revision).or(context.pending_baseline());
+        let running = baseline(snapshot, limits, revision);
+        let baseline = running.or(context.pending_baseline());
         let not_yet_available = min_ready::not_yet_available(snapshot, &revision.key, now);
         let floor = lowered_floor(
             snapshot,
@@ -51,18 +52,31 @@ impl<'a> HashRollout<'a> {
             not_yet_available.len(),
             now,
         );
-        let stop = HashStop::decide(context, now);
-        let eviction_surge = if baseline.is_some() || stop.is_some() {
-            HashEvictionSurge::default()
-        } else {
-            eviction_surge::for_hash(&snapshot.surge_evictions, limits, now)
+        let cause = HashStop::cause(context, now);
+        // A rejected template records a baseline too, although no rollout begins.
+        let is_rolling = revision.template_changed
+            || has_old_replicas(context)
+            || (running.is_some() && !context.reports_rejection());
+        let (replacements, eviction_surge) = match cause {
+            None if is_rolling => (
+                eviction_surge::replacements(context, RolloutPhase::Active, 0, now),
+                HashEvictionSurge::default(),
+            ),
+            Some(_) if has_several_revisions(snapshot) => beside_two_revisions(context, now),
+            Some(_) | None => {
+                let next = eviction_surge::replacements(context, RolloutPhase::AtRest, 0, now);
+                let surge = for_hash(&snapshot.surge_evictions, next.surge_groups, now);
+                (next, surge)
+            }
         };
+        let stop = cause.and_then(|it| HashStop::decide(context, it, eviction_surge.replicas));
         Self {
             baseline,
             floor,
             not_yet_available,
             stop,
             eviction_surge,
+            replacements,
         }
     }
 
@@ -122,7 +136,9 @@ impl<'a> HashRollout<'a> {
             None => &[],
         };
         DeploymentParameters {
-            replicas: stop.map_or(limits.desired_replicas, HashStop::replicas),
+            replicas: stop.map_or(limits.desired_replicas, |it| {
+                it.replicas().saturating_sub(self.eviction_surge.replicas)
+            }),
             eviction_surge: self.eviction_surge.replicas,
             max_unavailable,
             min_ready_seconds: min_ready::seconds(context.snapshot, not_yet_available, now),
@@ -142,7 +158,8 @@ impl<'a> HashRollout<'a> {
         let template = TemplateWrite::decide(context, &leader_deployment::template(&leaders), now);
         let mut desired = leader_deployment(&leaders, self.parameters(context, now));
         record_baseline(&mut desired, self.baseline);
-        record_eviction_surge(&mut desired, self.eviction_surge.replicas);
+        let entries = &self.replacements.entries;
+        record_replacements(&mut desired, entries, self.eviction_surge.replicas);
         if let Some(stop) = &self.stop {
             stop.record(&mut desired);
         }
@@ -204,9 +221,11 @@ impl<'a> HashRollout<'a> {
             groups(self.floor).saturating_add(self.not_yet_available.len())
         };
         let (limits, eviction_surge) = (context.limits, &self.eviction_surge);
-        let with_eviction_surge = limits
-            .desired_replicas
-            .saturating_add(eviction_surge.replicas);
+        let without_eviction_surge = match self.stop {
+            Some(_) => limits.max_replicas(),
+            None => limits.desired_replicas,
+        };
+        let with_eviction_surge = without_eviction_surge.saturating_add(eviction_surge.replicas);
         ReplacementInput {
             pods: &context.snapshot.pods,
             stuck: context.snapshot.stuck_pods.at(now),
@@ -221,4 +240,28 @@ impl<'a> HashRollout<'a> {
             unreplaced: &context.lws.status.unreplaced_groups,
         }
     }
+}
+
+/// Decides the replacements while a stopped rollout has groups of several revisions.
+// Test: `replacement_in_a_stopped_rollout_gets_a_revision_that_serves`.
+fn beside_two_revisions<'a>(
+    context: &LwsContext<'a>,
+    now: Timestamp,
+) -> (Replacements, HashEvictionSurge<'a>) {
+    let (set, max_surge) = (&context.snapshot.surge_evictions, context.limits.max_surge);
+    let next = eviction_surge::replacements(context, RolloutPhase::AtRest, max_surge, now);
+    // Use the surge groups of the rollout before adding any.
+    let live = set
+        .groups
+        .iter()
+        .filter(|it| !it.leader.meta.is_terminating());
+    let of_rollout = count(live.filter(|it| it.has_proven_revision))
+        .saturating_sub(set.desired.saturating_add(set.eviction_surge));
+    let mut slots = next.surge_groups.saturating_sub(of_rollout);
+    // The surge group can have another revision than the evicted group. It then stays until the
+    // ReplicaSet of the evicted group has a serving group again.
+    if would_lose_serving_group(context) {
+        slots = slots.max(set.eviction_surge);
+    }
+    (next, for_hash(set, slots, now))
 }

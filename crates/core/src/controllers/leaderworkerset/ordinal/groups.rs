@@ -134,6 +134,7 @@ pub(crate) fn sts_state(
         desired_replicas: workload
             .desired_replicas()
             .unwrap_or(limits.desired_replicas),
+        eviction_surge: snapshot.surge_evictions.eviction_surge,
         baseline: workload.baseline(),
         on_delete: sts.on_delete,
         is_unobserved: !sts.is_observed(),

@@ -35,6 +35,9 @@ pub struct StsState {
     pub partition: u32,
     /// The LWS's `spec.replicas` at the time when the StatefulSet was last written.
     pub desired_replicas: u32,
+    /// How many of `replicas` were added to replace groups, beyond what `maxSurge` allows a
+    /// rollout.
+    pub eviction_surge: u32,
     /// The recorded number of groups before the rollout.
     pub baseline: Option<u32>,
     /// Whether the update strategy of the StatefulSet is `OnDelete`.
@@ -160,7 +163,12 @@ pub fn next_step(
         limits,
         groups,
         floor: limits.floor(Some(baseline)),
-        replicas: current.replicas.min(limits.max_replicas()),
+        // A group that serves in place of an evicted index counts as one of the rollout's surge
+        // groups, even with `maxSurge: 0`.
+        // Test: `rollout_keeps_the_replacements_that_its_limits_need`.
+        replicas: current
+            .replicas
+            .min(limits.max_replicas().saturating_add(current.eviction_surge)),
     };
     let next = if template_changed {
         rollout.start(current)

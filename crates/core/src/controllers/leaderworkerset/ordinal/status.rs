@@ -21,23 +21,6 @@ pub(crate) struct OrdinalStatusInput {
     pub limits: RolloutLimits,
     /// `status.replicas` of the leader StatefulSet in the snapshot.
     pub replicas: i32,
-    /// The next `spec.replicas` of the leader StatefulSet. Groups from this index on are removed.
-    pub planned_replicas: u32,
-}
-
-impl OrdinalStatusInput {
-    /// Returns whether no old group remains, and `spec.replicas` groups are available only if the
-    /// surge groups count too.
-    pub fn needs_surge_groups(&self) -> bool {
-        let available_below = |end: u32| {
-            let groups = self.groups.iter().filter(|it| it.index < end);
-            count(groups.filter(|it| it.is_updated && it.is_available && it.health.is_serving()))
-        };
-        let desired = self.limits.desired_replicas;
-        self.groups.iter().all(|group| group.has_updated_leader)
-            && available_below(desired) < desired
-            && available_below(self.planned_replicas) >= desired
-    }
 }
 
 /// Summarizes Ordinal groups. `replicas` is `status.replicas` of the leader StatefulSet.

@@ -8,23 +8,21 @@ use super::events;
 use super::groups::{self, OrdinalGroup};
 use super::rollout::{self, GroupStates, RolloutStep, StsState, stopped};
 use super::status::OrdinalStatusInput;
+use super::surge::{Surge, SurgeInput};
 use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::controllers::leaderworkerset::events::scaled_while_stopped;
-use crate::controllers::leaderworkerset::eviction_surge;
 use crate::controllers::leaderworkerset::leader_workload::create_retry::CreateRetry;
 use crate::controllers::leaderworkerset::leader_workload::mutated_write::{self, UPDATE_STRATEGY};
 use crate::controllers::leaderworkerset::leader_workload::verdict::{
     Workaround, WorkloadChange, WorkloadVerdict, assess_workload,
 };
-use crate::controllers::leaderworkerset::leader_workload::{
-    record_baseline, record_eviction_surge,
-};
+use crate::controllers::leaderworkerset::leader_workload::{record_baseline, record_replacements};
 use crate::controllers::leaderworkerset::ownership::claims;
 use crate::controllers::leaderworkerset::stop::cause::StopCause;
 use crate::controllers::leaderworkerset::template::stored_template::TemplateWrite;
-use crate::model::numbers::{count, unsigned};
 use crate::model::{Pod, PodGroupRef, StatefulSet};
 use crate::plan::events::Event;
+use crate::policies::disruption::surge_evictions::Replacements;
 use crate::resources::leader_sts::{self, LeaderSts, leader_sts, on_delete_patch};
 
 /// The next replicas and partition of the leader StatefulSet, with the state that they were derived
@@ -39,6 +37,7 @@ pub(crate) struct OrdinalRollout<'a> {
     stop: Option<StopCause>,
     /// How many of `next.replicas` are temporary groups that stand in for evicted groups.
     eviction_surge: u32,
+    pub replacements: Replacements,
     pub next: RolloutStep,
 }
 
@@ -64,32 +63,29 @@ impl<'a> OrdinalRollout<'a> {
             }
             _ => None,
         };
-        let step = match current.zip(stop) {
-            Some((current, _)) => stopped::next_step(limits, current, changed, &states),
-            None => rollout::next_step(limits, current, changed, &states),
+        let Surge {
+            next,
+            eviction_surge,
+            replacements,
+        } = match current {
+            Some(current) => {
+                let rollout = SurgeInput {
+                    context,
+                    current,
+                    states: &states,
+                    is_rolling,
+                    is_stopped: stop.is_some(),
+                };
+                rollout.decide(now)
+            }
+            None => Surge {
+                next: rollout::next_step(limits, None, changed, &states),
+                ..Surge::default()
+            },
         };
-        // A rollout keeps its surge groups until the last new group is ready. Until then, use the
-        // rollout's replica count, and add no replicas for evictions.
-        // Test: `surge_group_stays_until_the_last_new_group_is_ready`.
-        let has_surge =
-            step.replicas > limits.desired_replicas && snapshot.surge_evictions.eviction_surge == 0;
-        let (next, eviction_surge) =
-            if changed || stop.is_some() || step.baseline.is_some() || has_surge {
-                (step, 0)
-            } else {
-                let mut eviction_surge =
-                    eviction_surge::for_ordinal(&snapshot.surge_evictions, limits, now);
-                // If the pod cache lacks some leaders, do not remove the surge groups that stand in
-                // for evicted groups. An uncached surge group may be the only group that serves.
-                // Test: `ordinal_surge_group_stays_while_the_pod_cache_lacks_it`.
-                if sts.is_some_and(|sts| unsigned(sts.status.replicas) > count(groups.iter())) {
-                    eviction_surge = eviction_surge.max(snapshot.surge_evictions.eviction_surge);
-                }
-                let replicas = limits.desired_replicas.saturating_add(eviction_surge);
-                (RolloutStep { replicas, ..step }, eviction_surge)
-            };
         Self {
             eviction_surge,
+            replacements,
             sts,
             groups,
             states,
@@ -104,7 +100,6 @@ impl<'a> OrdinalRollout<'a> {
             groups: self.groups.clone(),
             limits: context.limits,
             replicas: self.sts.map_or(0, |sts| sts.status.replicas),
-            planned_replicas: self.next.replicas,
         }
     }
 
@@ -142,7 +137,11 @@ impl<'a> OrdinalRollout<'a> {
             on_update.extend(claims::keep_templates(context.lws, sts, &mut desired));
         }
         record_baseline(&mut desired, next.baseline.or(context.pending_baseline()));
-        record_eviction_surge(&mut desired, self.eviction_surge);
+        record_replacements(
+            &mut desired,
+            &self.replacements.entries,
+            self.eviction_surge,
+        );
         if let Some(cause) = self.stop {
             cause.record(&mut desired);
         }

@@ -6,19 +6,20 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::names::label;
 
 use super::summary::{AVAILABLE, NOT_DEGRADED, StatusSummary, UPDATING};
-use crate::controllers::leaderworkerset::output::{GroupStatusInput, LwsStatusInput};
+use crate::controllers::leaderworkerset::output::LwsStatusInput;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::model::numbers::count;
+use crate::model::state::replacements::Cause::Eviction;
+use crate::model::state::replacements::{Replacement, State};
 use crate::model::{Cause, Lws};
-use crate::plan::events::{Action, Event, Reference};
-use crate::policies::disruption::surge_evictions::{
-    ObservedGroup, SurgeEvictionStage, SurgeEvictions,
-};
+use crate::plan::events::{Action, Event};
+use crate::policies::disruption::surge_evictions::{ObservedGroup, SurgeEvictions};
 use crate::resources::int32;
 use crate::status::conditions::{ConditionDetail, SURGE_EVICTION, announce, set_or_remove};
 use crate::status::message::with_detail;
 
 const TIMED_OUT: &str = "ReplacementTimedOut";
+const NO_NODES: &str = "has no nodes. Add nodes, or uncordon the drained ones";
 
 /// Adds the state of evictions that wait for a replacement group to `summary`.
 ///
@@ -31,30 +32,37 @@ pub(super) fn summarize(
     status_input: &LwsStatusInput,
     now: Timestamp,
 ) -> StatusSummary {
-    let surge_evictions = &snapshot.surge_evictions;
+    let (surge_evictions, entries) = (&snapshot.surge_evictions, &status_input.replacements);
     let revision_key = status_input.revision_key.as_str();
     let desired = int32(summary.desired);
-    let updated = surge_evictions
+    // A partition keeps old groups on purpose, so they count too.
+    let has_partition = snapshot.lws.spec.partition() > 0;
+    let counted = surge_evictions
         .available(now)
-        .filter(|group| group.leader.meta.label(label::REVISION) == revision_key);
-    let rollout_surge = describe_rollout_surge(snapshot, status_input);
-    let has_enough_available = (count(updated) >= summary.desired.max(1)
-        || rollout_surge.is_some())
+        .filter(|group| has_partition || group.leader.meta.label(label::REVISION) == revision_key);
+    let has_enough_available = count(counted) >= summary.desired.max(1)
         && !summary.is_degraded
         && !summary.conditions.contains(&UPDATING);
     // After an eviction, the replica counts include its temporary replacement group for a while.
     // Keep reporting the eviction until the counts equal `spec.replicas`.
+    let updated = if has_partition {
+        summary.updated.min(desired)
+    } else {
+        desired
+    };
     let is_settled = summary.conditions.contains(&AVAILABLE)
-        && [summary.replicas, summary.ready, summary.updated] == [desired; 3];
-    let is_reported = snapshot.lws.has_surge_eviction() || rollout_surge.is_some();
-    let is_finishing =
-        surge_evictions.eviction_surge > 0 || (is_reported && has_enough_available && !is_settled);
-    let oldest = surge_evictions
-        .marked(now)
-        .find_map(|it| describe(surge_evictions, it, now));
+        && [summary.replicas, summary.ready, summary.updated] == [desired, desired, updated];
+    let is_finishing = surge_evictions.eviction_surge > 0
+        || entries.iter().any(|it| it.cause != Eviction)
+        || (snapshot.lws.has_surge_eviction() && has_enough_available && !is_settled);
+    let oldest = describe_timeout(surge_evictions, now).or_else(|| {
+        let mut evictions = entries.iter().filter(|it| it.cause == Eviction);
+        evictions.find_map(|it| describe(surge_evictions, it, now))
+    });
     let has_waiting_eviction = surge_evictions
         .marked(now)
         .any(|it| it.is_available(now) && !it.has_drain_ended);
+    let stand_in = describe_serving_surge_group(surge_evictions, entries, now);
     // If a pod lacks its ResourceClaim, do not advise adding nodes. The message names the claim
     // instead.
     let scheduling = summary.causes.scheduling.as_ref();
@@ -63,19 +71,16 @@ pub(super) fn summarize(
         // Also name any group below `replicas` that is down. It counts against the user's own
         // PodDisruptionBudget, which could block the eviction forever.
         // Test: `drain_that_a_pending_index_holds_up_is_reported`.
-        Some((reason, message)) => match describe_serving_surge_group(surge_evictions, now) {
+        Some((reason, message)) => match stand_in {
             Some(cause) if has_waiting_eviction && !lacks_claim => {
                 (reason, with_detail(&message, &cause))
             }
             Some(_) | None => (reason, message),
         },
-        None if is_finishing => {
-            let message = match rollout_surge {
-                Some(message) => message.to_owned(),
-                None => describe_end(surge_evictions, now),
-            };
-            ("FinishingReplacement", message)
-        }
+        None if is_finishing => (
+            "FinishingReplacement",
+            stand_in.unwrap_or_else(|| describe_end(surge_evictions, now)),
+        ),
         None => return summary,
     };
     if let Some(pod) = scheduling {
@@ -99,115 +104,89 @@ pub(super) fn summarize(
         replicas: desired,
         ready: desired,
         available: desired,
-        updated: desired,
+        updated,
         conditions: vec![AVAILABLE, NOT_DEGRADED],
         surge_eviction,
         ..summary
     }
 }
 
-/// Returns a message if the surge group of an Ordinal rollout serves in place of a new group that
-/// lacks capacity, or has yet to load its model after that.
-///
-/// The surge group may occupy the very capacity that the other group lacks, so the rollout could
-/// wait forever. A set with `waitForReplacementSeconds` is therefore reported as it is after an
-/// eviction: available, with the condition `SurgeEviction`. No group is added or removed for that.
-// Test: `surge_group_completes_a_rollout_whose_last_group_lacks_capacity`.
-fn describe_rollout_surge(
-    snapshot: &LwsSnapshot,
-    status_input: &LwsStatusInput,
-) -> Option<&'static str> {
-    let GroupStatusInput::Ordinal(input) = &status_input.group_input else {
+/// Reports a group that was evicted without a replacement, if the set now lacks available groups.
+/// The eviction can happen before any reconcile has reported the end of its wait.
+fn describe_timeout(set: &SurgeEvictions, now: Timestamp) -> Option<(&'static str, String)> {
+    if count(set.available(now)) >= set.desired {
         return None;
-    };
-    let lws = &*snapshot.lws;
-    // The child of a DisaggregatedSet has no rollout of its own.
-    if lws.replacement_wait().is_none()
-        || snapshot.surge_evictions.eviction_surge > 0
-        || Reference::parent_of(lws).is_some()
-        || !input.needs_surge_groups()
-    {
-        None
-    } else if snapshot.shortages.since().is_some() {
-        Some("A surge group serves, because another group lacks capacity. Add nodes or quota")
-    } else if lws.has_surge_eviction() {
-        Some("A surge group serves, because another group is not ready")
-    } else {
-        None
     }
+    let group = set.marked(now).find(|group| {
+        let waited = group.marked_at.map(|it| now.duration_since(it));
+        group.leader.meta.is_terminating() && waited >= Some(set.wait)
+    })?;
+    let mut message = format!(
+        "Group {} was evicted, because no replacement became available within {}s",
+        group.name(),
+        set.wait.as_secs()
+    );
+    if is_down(set) {
+        message.push_str(", and no group is serving");
+    }
+    Some((TIMED_OUT, message))
 }
 
 /// Returns the reason and message for a group whose eviction was requested. Returns `None` if the
-/// drain has ended, or the group is terminating as planned.
+/// drain has ended, or the group is terminating.
 fn describe(
-    surge_evictions: &SurgeEvictions,
-    group: &ObservedGroup,
+    set: &SurgeEvictions,
+    entry: &Replacement,
     now: Timestamp,
 ) -> Option<(&'static str, String)> {
-    let (name, wait) = (&group.leader.key().name, surge_evictions.wait.as_secs());
-    let is_waiting = surge_evictions.time_left(group, now)?.is_positive();
-    if group.has_drain_ended && surge_evictions.eviction_surge == 0 {
+    let (name, group) = (&entry.group, set.group(&entry.group)?);
+    if group.leader.meta.is_terminating() || (group.has_drain_ended && set.eviction_surge == 0) {
         return None;
     }
-    // Report a terminating group only if its wait for a replacement timed out, and the set now
-    // lacks available groups. The eviction can happen before any reconcile has reported that
-    // timeout.
-    if group.leader.meta.is_terminating()
-        && (is_waiting || count(surge_evictions.available(now)) >= surge_evictions.desired)
-    {
-        return None;
-    }
-    Some(
-        if surge_evictions.stage(&group.leader, now) == Some(SurgeEvictionStage::Replaced) {
-            let message = format!("A replacement of group {name} is available");
-            ("ReplacementReady", message)
-        } else if is_waiting {
-            (
-                "WaitingForReplacement",
-                describe_wait(surge_evictions, group)?,
-            )
-        } else if group.leader.meta.is_terminating() {
-            let mut message = format!(
-                "Group {name} was evicted, because no replacement became available within {wait}s"
-            );
-            if is_down(surge_evictions) {
-                message.push_str(", and no group is serving");
-            }
-            (TIMED_OUT, message)
-        } else if let Some(reason) = surge_evictions.reason_to_stay(&group.leader) {
-            (TIMED_OUT, format!("An eviction waits, because {reason}"))
-        } else {
-            let message = format!(
-                "No replacement of group {name} became available within {wait}s, so only the \
-             disruption budget protects the group"
-            );
-            (TIMED_OUT, message)
-        },
-    )
+    Some(if entry.state == State::Available {
+        let message = format!("A replacement of group {name} is available");
+        ("ReplacementReady", message)
+    } else if entry.wait_end(set.wait) > now {
+        ("WaitingForReplacement", describe_wait(set, entry))
+    } else if let Some(reason) = set.reason_to_stay(&group.leader) {
+        (TIMED_OUT, format!("An eviction waits, because {reason}"))
+    } else {
+        let message = format!(
+            "No replacement of group {name} became available within {}s, so only the disruption \
+             budget protects the group",
+            set.wait.as_secs()
+        );
+        (TIMED_OUT, message)
+    })
 }
 
 /// Describes an eviction that waits for a replacement group. The message gives a fixed end time
 /// instead of a countdown, so it needs no updates.
 // Test: `drain_without_capacity_is_reported_with_its_cost`.
-fn describe_wait(surge_evictions: &SurgeEvictions, group: &ObservedGroup) -> Option<String> {
-    let (name, wait) = (&group.leader.key().name, surge_evictions.wait.as_secs());
-    let Some(capacity) = surge_evictions.surge_group_lacks() else {
-        return Some(format!(
-            "The eviction of group {name} waits up to {wait}s for a replacement"
-        ));
+fn describe_wait(set: &SurgeEvictions, entry: &Replacement) -> String {
+    let (name, wait) = (&entry.group, set.wait.as_secs());
+    let Some(capacity) = set.surge_group_lacks(entry) else {
+        let detail = match entry.state {
+            State::WaitingForRollout => ", which starts once the rollout has ended or is paused",
+            State::WaitingForTurn => ", which starts once more urgent groups have their nodes",
+            _ => "",
+        };
+        return format!(
+            "The eviction of group {name} waits up to {wait}s for a replacement{detail}"
+        );
     };
-    let end = group.marked_at?.checked_add(surge_evictions.wait).ok()?;
-    let cost = if surge_evictions.depends_on_surge_group {
+    let end = entry.wait_end(set.wait);
+    let cost = if set.depends_on_surge_group {
         format!("the eviction of group {name} waits without a time limit")
-    } else if surge_evictions.has_one_group {
+    } else if set.has_one_group {
         format!("the model stops at {end:.0}, when its only group {name} is evicted")
     } else {
         format!("group {name} can be evicted without a replacement from {end:.0}")
     };
-    Some(format!(
+    format!(
         "The surge group has no {capacity}, so {cost}. Add {capacity} for one group, or cancel the \
          drain"
-    ))
+    )
 }
 
 fn is_down(surge_evictions: &SurgeEvictions) -> bool {
@@ -234,9 +213,6 @@ fn describe_end(surge_evictions: &SurgeEvictions, now: Timestamp) -> String {
             None => "No group is serving, because none has been created yet".to_owned(),
         };
     }
-    if let Some(message) = describe_serving_surge_group(surge_evictions, now) {
-        return message;
-    }
     let is_lost = |group: &&ObservedGroup| group.cannot_return_at.is_some_and(|time| time <= now);
     match surge_evictions.groups.iter().find(is_lost) {
         Some(group) => format!(
@@ -247,25 +223,29 @@ fn describe_end(surge_evictions: &SurgeEvictions, now: Timestamp) -> String {
     }
 }
 
-/// Says why a temporary group, added for an eviction, serves in place of a regular Ordinal group.
-/// Returns `None` if none does.
+/// Says why a surge group serves in place of a regular Ordinal group. Returns `None` if none does.
 fn describe_serving_surge_group(
-    surge_evictions: &SurgeEvictions,
+    set: &SurgeEvictions,
+    entries: &[Replacement],
     now: Timestamp,
 ) -> Option<String> {
-    let is_surge_group = |group: &ObservedGroup| group.index >= Some(surge_evictions.desired);
-    if !surge_evictions.available(now).any(is_surge_group) {
-        return None;
-    }
-    let mut down = surge_evictions
-        .groups
-        .iter()
-        .filter(|it| it.available_at.is_none());
-    let group = down.find(|it| !is_surge_group(it))?;
-    Some(format!(
-        "A surge group serves, because {}",
-        why_down(group, now)
-    ))
+    let serves = |name: &String| set.group(name).is_some_and(|it| it.is_available(now));
+    let mut absent = entries.iter().filter(|it| it.cause != Eviction);
+    let entry = absent.find(|it| it.replacement.as_ref().is_some_and(serves))?;
+    let (name, group) = (&entry.group, set.group(&entry.group)?);
+    let cause = match entry.state {
+        _ if set.cannot_return(group, now) => why_down(group, now),
+        State::WaitingForTurn => {
+            format!("group {name} waits to return until more urgent groups have their nodes")
+        }
+        State::WaitingForNodes if set.exceeds_quota => {
+            format!("group {name} has no quota. Add quota")
+        }
+        State::WaitingForNodes => format!("group {name} {NO_NODES}"),
+        _ if group.is_available(now) => format!("group {name} is on a cordoned node"),
+        _ => why_down(group, now),
+    };
+    Some(format!("A surge group serves, because {cause}"))
 }
 
 /// Says why a group is not serving, with the remedy if it needs one.
@@ -277,7 +257,7 @@ fn why_down(group: &ObservedGroup, now: Timestamp) -> String {
     } else if group.leader.meta.is_terminating() {
         "is terminating"
     } else if group.is_unschedulable {
-        "has no nodes. Add nodes, or uncordon the drained ones"
+        NO_NODES
     } else {
         "is not ready"
     };

@@ -22,8 +22,7 @@ pub(super) fn describe(snapshot: &LwsSnapshot, causes: &Causes) -> Option<String
     let has_surge = RolloutLimits::from_spec(&lws.spec).is_ok_and(|limits| limits.max_surge > 0);
     // A surge group that was added for an eviction must not get the advice to change `maxSurge`,
     // which is meant for rollouts.
-    let only_surge_evictions =
-        snapshot.surge_evictions.eviction_surge > 0 && !snapshot.surge_evictions.is_rolling;
+    let only_surge_evictions = snapshot.surge_evictions.eviction_surge > 0;
     // Give no rollout advice for the child of a DisaggregatedSet. The parent gives its own, which
     // considers all roles and slices.
     let parent = lws.meta.controller_of_kind(Kind::DisaggregatedSet);

@@ -13,6 +13,9 @@ pub(crate) enum StopCause {
     Paused,
     /// The rollout has missed its progress deadline, and the new revision has not recovered.
     DeadlineExceeded,
+    /// The new revision is failing, and a group needs a replacement, which must be of a revision
+    /// that serves.
+    ReplacingGroup,
 }
 
 impl StopCause {

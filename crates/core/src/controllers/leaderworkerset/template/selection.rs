@@ -14,6 +14,7 @@ use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::leaderworkerset::stop::cause::StopCause;
 use crate::controllers::leaderworkerset::stop::old_template;
+use crate::status::conditions::{STALLED, find_true};
 use crate::status::template_check::Rejection;
 
 /// Which template a reconcile applies, and why. If several variants apply, the first wins.
@@ -85,6 +86,7 @@ impl SelectedTemplate {
             // Ignore a pause while falling back to the last available revision. Otherwise the pause
             // would keep the failing groups from being replaced.
             TemplateSource::Stable => context.is_paused = false,
+            TemplateSource::PreviousDuringEviction { .. } => context.awaits_replacement = true,
             _ => {}
         }
         Some(context)
@@ -143,8 +145,8 @@ fn previous_during_eviction(context: &LwsContext<'_>, now: Timestamp) -> Option<
         return None;
     }
     let snapshot = context.snapshot;
-    let conditions = &context.lws.status.conditions;
-    let recheck_after = snapshot.surge_evictions.rollout_wait(conditions, now)?;
+    let is_stalled = find_true(&context.lws.status.conditions, STALLED).is_some();
+    let recheck_after = snapshot.surge_evictions.rollout_wait(is_stalled, now)?;
     SelectedTemplate::reverted_if(
         TemplateSource::PreviousDuringEviction { recheck_after },
         with_previous_template(snapshot)?,

@@ -29,7 +29,10 @@ pub(crate) fn next_step(
         limits,
         groups,
         floor: limits.floor(Some(baseline)),
-        replicas: current.replicas.min(limits.max_replicas()),
+        replicas: current
+            .replicas
+            .saturating_sub(current.eviction_surge)
+            .min(limits.max_replicas()),
     };
     let stopped = StoppedRollout { rollout, current };
     // With a new template, the partition is above every group, so that the write replaces none.
@@ -47,6 +50,39 @@ pub(crate) fn next_step(
         replicas,
         baseline: Some(baseline),
         on_delete: false,
+    }
+}
+
+/// Raises the replicas of `step` to `replicas`, for the groups that replace evicted ones. Like the
+/// groups of a scale-up, they get a revision that serves.
+// Test: `replacement_in_a_stopped_rollout_gets_a_revision_that_serves`.
+pub(crate) fn with_replacements(
+    step: RolloutStep,
+    replicas: u32,
+    limits: RolloutLimits,
+    current: StsState,
+    template_changed: bool,
+    groups: &GroupStates,
+) -> RolloutStep {
+    if replicas <= step.replicas {
+        return step;
+    }
+    let rollout = Rollout {
+        limits,
+        groups,
+        floor: limits.floor(step.baseline),
+        replicas: current.replicas,
+    };
+    let stopped = StoppedRollout { rollout, current };
+    let partition = if template_changed {
+        replicas
+    } else {
+        stopped.partition(replicas, stopped.adds_new_groups())
+    };
+    RolloutStep {
+        partition: partition.max(step.partition),
+        replicas,
+        ..step
     }
 }
 

@@ -1,0 +1,256 @@
+//! Reads the [`SurgeEvictions`] of a set from the cache.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use jiff::Timestamp;
+use lws_api::leaderworkerset::GroupIdentity;
+use lws_api::names::{ds_label, label};
+
+use super::{ObservedGroup, SurgeEvictions};
+use crate::cache::{Cache, RoleScope};
+use crate::model::identity::parse_ordinal;
+use crate::model::numbers::{count, unsigned};
+use crate::model::state::replacements;
+use crate::model::{IgnoredContainers, Kind, Lws, Members, Placement, Pod, state};
+use crate::policies::capacity::{self, Shortages, StableRevision, has_unusable_role};
+use crate::policies::disruption::groups::{
+    is_drained, is_serving, max_unavailable, newly_unready_until,
+};
+use crate::status::conditions::{RECONCILING, STALLED, WAITING_FOR_SURGE_EVICTION, find_true};
+
+/// The labels with which a StatefulSet gives each pod its name and its ordinal.
+const POD_NAME: &str = "statefulset.kubernetes.io/pod-name";
+const POD_INDEX: &str = "apps.kubernetes.io/pod-index";
+
+impl SurgeEvictions {
+    pub(crate) fn observe(lws: &Lws, cache: &Cache) -> Self {
+        let workload = cache.leader_workload(lws);
+        let eviction_surge = eviction_surge_of(lws, cache);
+        if lws.replacement_wait().is_none() && eviction_surge == 0 {
+            return Self::default();
+        }
+        let desired = unsigned(lws.spec.replicas());
+        let stored = workload.map(replacements::read).unwrap_or_default();
+        let sts = cache.stateful_set(lws.key());
+        let replicas = sts.map_or(0, |it| unsigned(it.replicas)).max(desired);
+        let groups: Vec<_> = cache
+            .leaders_of(lws.key())
+            .filter(|leader| cache.is_member(lws, leader))
+            .filter(|leader| group_index(lws, leader) < Some(replicas))
+            .map(|leader| ObservedGroup::observe(leader, lws, !stored.is_empty(), cache))
+            .collect();
+        let is_marked = groups.iter().any(|group| group.marked_at.is_some());
+        let is_beside_failed_rollout = eviction_surge > 0
+            && (StableRevision::observe(lws, cache).is_some()
+                || cache.peers_of(lws).any(|it| has_unusable_role(it, cache)));
+        let mut observed = Self {
+            name: lws.key().name.clone(),
+            identity: lws.spec.group_identity(),
+            wait: lws.replacement_wait().unwrap_or_default(),
+            failing_since: workload.and_then(|it| lws.failing_since(it.label(label::REVISION))),
+            is_beside_failed_rollout,
+            exceeds_quota: lws.exceeds_quota(),
+            desired,
+            eviction_surge,
+            stored: BTreeMap::from_iter(stored.into_iter().map(|it| (it.group.clone(), it))),
+            groups,
+            ..Self::default()
+        };
+        if is_marked {
+            let mut peers = competing_peers(lws, cache).into_iter();
+            observed.lacks_nodes = peers.any(|set| lacks_nodes(set, cache));
+            observed.is_parent_rolling = is_parent_rolling(lws, cache);
+            observed.last_rollout_step = last_rollout_step(lws, cache);
+            observed.depends_on_surge_group = max_unavailable(lws, cache) == 0;
+            observed.overcommitted_role = overcommitted_role(lws, cache);
+            observed.has_one_group = replicas_of_role(lws, cache) == 1;
+        }
+        observed
+    }
+}
+
+impl ObservedGroup {
+    fn observe(leader: &Arc<Pod>, lws: &Lws, has_entries: bool, cache: &Cache) -> Self {
+        let members = cache.members(leader);
+        let available_at = if is_serving(lws, leader, cache) {
+            let ignored = IgnoredContainers::of(lws.spec.failure_policy.as_ref());
+            let view = cache.group_view(leader);
+            view.available_at(&members.workers, &ignored, lws.spec.min_ready_seconds)
+        } else {
+            None
+        };
+        let (index, placement) = (group_index(lws, leader), members.placement(lws));
+        let is_absent_index =
+            available_at.is_none() && index.is_some_and(|it| it < unsigned(lws.spec.replicas()));
+        let is_cordoned = is_drained(&members, cache);
+        Self {
+            leader: leader.clone(),
+            index,
+            marked_at: state::eviction_requested_at(&leader.meta)
+                .filter(|_| !is_leaving_lost_node(&members, cache)),
+            is_cordoned,
+            has_drain_ended: state::is_requested_by_drain(&leader.meta) && !is_cordoned,
+            available_at,
+            newly_unready_until: newly_unready_until(lws, &members, cache),
+            placement,
+            is_placed: placement.is_scheduled(),
+            is_unschedulable: placement == Placement::Unschedulable,
+            is_partially_scheduled: members.is_partially_scheduled(lws),
+            has_proven_revision: available_at.is_some()
+                || lws.was_ever_available(leader.meta.label(label::REVISION)),
+            has_own_service: is_absent_index && has_entries && has_own_service(leader, cache),
+            cannot_return_at: is_absent_index
+                .then(|| cannot_return_at(lws, leader, cache))
+                .flatten(),
+            members,
+        }
+    }
+}
+
+/// Returns whether a Service selects the group of `leader` by a pod's name or by its index. The
+/// Service that lws creates for a group does not count, because only that group uses it.
+// Test: `index_starts_at_once_unless_its_surge_group_can_stand_in`.
+fn has_own_service(leader: &Pod, cache: &Cache) -> bool {
+    let (name, meta) = (&*leader.key().name, &leader.meta);
+    let is_member = |pod: &str| pod == name || parse_ordinal(pod).is_some_and(|it| it.0 == name);
+    cache
+        .services_with_prefix(&leader.key().sibling(""))
+        .filter(|service| service.meta.controller_of_kind(Kind::Pod).is_none())
+        .map(|service| &service.selector)
+        .any(|selector| {
+            let index = selector.get(label::GROUP_INDEX).or(selector.get(POD_INDEX));
+            let is_other_set = selector
+                .get(label::NAME)
+                .is_some_and(|it| it != meta.label(label::NAME));
+            selector.get(POD_NAME).is_some_and(is_member)
+                || selector.get(label::GROUP_KEY) == Some(meta.label(label::GROUP_KEY))
+                || (index == Some(meta.label(label::GROUP_INDEX)) && !is_other_set)
+        })
+}
+
+/// Returns whether a terminating group has a pod on a lost node. Such a pod cannot finish
+/// terminating, so lws treats the group's eviction as finished.
+// Test: `surge_eviction_ends_if_the_drained_node_is_lost`.
+fn is_leaving_lost_node(group: &Members, cache: &Cache) -> bool {
+    group.leader.meta.is_terminating() && group.pods().any(|pod| cache.lost_node_of(pod).is_some())
+}
+
+/// Returns another role whose pending groups would permanently take the nodes of an evicted group
+/// of `lws`. Such a role has more pending groups than its `disruptionPolicy` allows to be down, for
+/// example after a scale-up. The role of `lws` needs no check, because its own pending groups make
+/// its budget refuse the eviction.
+// Test: `drain_gives_no_nodes_to_the_scale_up_of_another_role`.
+fn overcommitted_role(lws: &Lws, cache: &Cache) -> Option<Box<str>> {
+    let mut waiting: BTreeMap<&str, u32> = BTreeMap::new();
+    for peer in competing_peers(lws, cache) {
+        let role = peer.meta.label(ds_label::ROLE);
+        if role == lws.meta.label(ds_label::ROLE) || !cache.has_disruption_policy(peer) {
+            continue;
+        }
+        let groups = waiting.entry(role).or_default();
+        let lacking = count(Shortages::observe(peer, cache).groups.iter());
+        *groups += lacking.saturating_sub(eviction_surge_of(peer, cache));
+        if *groups > max_unavailable(peer, cache) {
+            return Some(role.into());
+        }
+    }
+    None
+}
+
+fn cannot_return_at(lws: &Lws, leader: &Pod, cache: &Cache) -> Option<Timestamp> {
+    // A group that has exceeded `maxGroupRestarts` is meant to stay down, so it gets no surge
+    // group.
+    if leader.is_exhausted() {
+        return None;
+    }
+    let pods = cache.pods_with_index(lws.key(), leader.meta.label(label::GROUP_INDEX));
+    pods.filter(|pod| cache.is_member(lws, pod))
+        .filter_map(|pod| cache.blocks_replacement_at(lws, pod))
+        .min()
+}
+
+/// Returns `lws` and the sets that compete with it for nodes. Omits a revision that cannot serve
+/// because one of its roles is down, since that revision must release its nodes anyway.
+fn competing_peers<'a>(lws: &'a Lws, cache: &'a Cache) -> Vec<&'a Lws> {
+    let mut peers = capacity::competing_peers(lws, cache);
+    peers.retain(|peer| !has_unusable_role(peer, cache));
+    peers
+}
+
+fn replicas_of_role(lws: &Lws, cache: &Cache) -> i32 {
+    let sets = RoleScope::of(lws, cache).sets;
+    let replicas = sets.iter().map(|set| set.spec.replicas());
+    replicas.fold(0, i32::saturating_add)
+}
+
+/// Returns how many surge groups the set has been given for evictions.
+pub(crate) fn eviction_surge_of(lws: &Lws, cache: &Cache) -> u32 {
+    cache
+        .leader_workload(lws)
+        .map_or(0, state::surge_eviction_replicas)
+}
+
+fn group_index(lws: &Lws, leader: &Pod) -> Option<u32> {
+    match lws.spec.group_identity() {
+        GroupIdentity::Ordinal => leader.meta.group_index(),
+        GroupIdentity::Hash => None,
+    }
+}
+
+/// Returns whether a group needs no further capacity: it is scheduled, or it has exceeded
+/// `maxGroupRestarts` and stays down.
+fn needs_no_capacity(lws: &Lws, group: &Members) -> bool {
+    group.leader.is_exhausted() || group.placement(lws).is_scheduled()
+}
+
+/// Returns whether fewer than `spec.replicas` groups of `lws` have their capacity. A surge group
+/// counts, because it stands in for an index that waits to return.
+fn lacks_nodes(lws: &Lws, cache: &Cache) -> bool {
+    let desired = unsigned(lws.spec.replicas());
+    let replicas = desired.saturating_add(eviction_surge_of(lws, cache));
+    let provided = cache
+        .leaders_of(lws.key())
+        .filter(|leader| cache.is_member(lws, leader) && group_index(lws, leader) < Some(replicas))
+        .filter(|leader| needs_no_capacity(lws, &cache.members(leader)));
+    count(provided) < desired
+}
+
+/// Returns `lws` and the other sets of its slice.
+fn slice_of<'a>(lws: &'a Lws, cache: &'a Cache) -> impl Iterator<Item = &'a Lws> {
+    let slice = lws.meta.label(ds_label::SLICE);
+    let peers = cache.peers_of(lws);
+    peers.filter(move |peer| peer.meta.label(ds_label::SLICE) == slice)
+}
+
+fn last_rollout_step(lws: &Lws, cache: &Cache) -> Option<Timestamp> {
+    let steps = slice_of(lws, cache).flat_map(|set| {
+        cache
+            .leaders_of(set.key())
+            .filter(|leader| !set.is_failing(leader.meta.label(label::REVISION)))
+            .filter_map(|leader| cache.members(leader).placed_at())
+    });
+    steps.max()
+}
+
+/// Returns whether a DisaggregatedSet is replacing the slice of `lws`, or waits to begin. A rollout
+/// that is stopped, or whose new revision has a role that cannot serve, replaces nothing.
+// Test: `role_gets_a_surge_group_unless_its_slice_is_being_replaced`.
+fn is_parent_rolling(lws: &Lws, cache: &Cache) -> bool {
+    let Some((ds, _)) = RoleScope::of(lws, cache).role else {
+        return false;
+    };
+    let conditions = &ds.status.conditions;
+    if find_true(conditions, RECONCILING).is_some_and(|it| it.reason == WAITING_FOR_SURGE_EVICTION)
+    {
+        return true;
+    }
+    let revision = lws.meta.label(ds_label::REVISION);
+    !state::is_ds_paused(&ds.meta)
+        && find_true(conditions, STALLED).is_none()
+        && slice_of(lws, cache).any(|peer| {
+            peer.spec.replicas() > 0
+                && peer.meta.label(ds_label::REVISION) != revision
+                && !has_unusable_role(peer, cache)
+        })
+}

@@ -1,0 +1,224 @@
+//! Decides for each replacement what it waits for, whether it has made progress, and whether its
+//! [extra group](Replacement::extra_group) may occupy nodes.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use jiff::{SignedDuration, Timestamp};
+
+use super::pairing::Pair;
+use super::queue::{Queue, after, changed_at, settled};
+use super::{ObservedGroup, SurgeEvictions};
+use crate::model::availability::until_next;
+use crate::model::state::replacements::{Cause, Milestone, Replacement, State};
+use crate::model::{Members, Placement};
+
+/// The longest time between two attempts of a returning index that does not fit.
+const MAX_RETRY_DELAY: SignedDuration = SignedDuration::from_hours(1);
+
+/// The decisions about the replacements of one set.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct Replacements {
+    /// The next value of the annotation `replacements`.
+    pub entries: Vec<Replacement>,
+    /// How many evictions have a surge group, or are about to get one.
+    pub surge_groups: u32,
+    /// The extra groups that keep their scheduling gate, by the name of the leader.
+    pub gated: BTreeMap<String, State>,
+    /// The extra groups to delete, so that they release their nodes.
+    pub releases: Vec<Members>,
+    /// The delay until a decision may change although no object does.
+    pub requeue_after: Option<Duration>,
+}
+
+impl SurgeEvictions {
+    /// Updates the state of each pair.
+    pub(crate) fn advance(&self, pairs: Vec<Pair>, queue: &Queue, now: Timestamp) -> Replacements {
+        let mut next = Replacements::default();
+        let mut timers = Vec::new();
+        for Pair { mut entry, refused } in pairs {
+            let previous = entry.state;
+            let is_eviction = entry.cause == Cause::Eviction;
+            next.surge_groups += u32::from(is_eviction && refused.is_none());
+            entry.state = match refused {
+                Some(state) => state,
+                None if is_eviction || self.is_stood_in_for(&entry, now) => State::Starting,
+                None => State::Needed,
+            };
+            let extra = entry.extra_group().and_then(|name| self.group(name));
+            if entry.state == State::Starting && refused.is_none() {
+                entry.state = self.state_of(extra, &entry, now);
+            }
+            // Without `waitForReplacementSeconds`, only the surge group that still serves is left.
+            if let Some(extra) = extra.filter(|_| !self.wait.is_zero()) {
+                if entry.state == State::Starting && extra.leader.is_gated() {
+                    entry.state = self.start(&mut entry, extra, queue, now);
+                    if entry.state != State::Starting {
+                        next.gated.insert(extra.name().to_owned(), entry.state);
+                    }
+                } else if may_release(&entry, extra) {
+                    next.releases.extend(release(&mut entry, extra, queue, now));
+                    timers.extend(changed_at(&extra.members).map(settled));
+                }
+                entry.fits |= is_eviction && extra.is_unschedulable && queue.fits(&entry);
+            }
+            self.record_progress(&mut entry, previous, extra, queue, now);
+            timers.push(entry.wait_end(self.wait));
+            next.entries.push(entry);
+        }
+        next.requeue_after = until_next(timers, now);
+        next
+    }
+
+    /// Returns whether the surge group of an absent index does all that the index would do.
+    // Test: `index_starts_at_once_unless_its_surge_group_can_stand_in`.
+    fn is_stood_in_for(&self, entry: &Replacement, now: Timestamp) -> bool {
+        let surge_group = entry.replacement.as_deref().and_then(|it| self.group(it));
+        surge_group.is_some_and(|it| it.may_serve(now) && !self.is_marked(it, now))
+            && !self
+                .group(&entry.group)
+                .is_some_and(|it| it.has_own_service)
+    }
+
+    /// Returns what the pods of an extra group show it to be waiting for.
+    fn state_of(
+        &self,
+        extra: Option<&ObservedGroup>,
+        entry: &Replacement,
+        now: Timestamp,
+    ) -> State {
+        let Some(extra) = extra else {
+            return if self.exceeds_quota {
+                State::WaitingForNodes
+            } else {
+                State::Starting
+            };
+        };
+        match extra.placement {
+            _ if self.can_replace(extra, entry, now) => State::Available,
+            Placement::Placed | Placement::AwaitingLeader => State::Loading,
+            Placement::Ended | Placement::Gated | Placement::Scheduling => State::Starting,
+            Placement::Queued
+            | Placement::Preempting
+            | Placement::OverQuota
+            | Placement::Unschedulable => State::WaitingForNodes,
+        }
+    }
+
+    /// Returns `Starting` if an extra group may lose its scheduling gate, or else what it waits for.
+    fn start(
+        &self,
+        entry: &mut Replacement,
+        extra: &ObservedGroup,
+        queue: &Queue,
+        now: Timestamp,
+    ) -> State {
+        if let (Some(released), Some(empty_nodes)) = (entry.release_time, entry.empty_nodes) {
+            // lws does not see the pods of other workloads leave, so the index also tries again
+            // after a delay. The delay is the time that it has waited so far, and so doubles.
+            // Test: `index_that_does_not_fit_holds_no_node_and_tries_again`.
+            let waited = released.duration_since(entry.since);
+            let retry_at = after(released, waited.max(self.wait).min(MAX_RETRY_DELAY));
+            if queue.empty_nodes <= empty_nodes && now < retry_at {
+                return State::WaitingForNodes;
+            }
+            entry.empty_nodes = None;
+            entry.progress_time = now;
+        }
+        if queue.must_wait(entry, extra.leader.priority, now) {
+            State::WaitingForTurn
+        } else if is_releasing(entry, now) {
+            State::WaitingForNodes
+        } else {
+            State::Starting
+        }
+    }
+
+    /// Starts the wait of `entry` again if there has been progress.
+    // Test: `wait_measures_the_time_without_progress`.
+    fn record_progress(
+        &self,
+        entry: &mut Replacement,
+        previous: State,
+        extra: Option<&ObservedGroup>,
+        queue: &Queue,
+        now: Timestamp,
+    ) {
+        let is_drained = extra.is_some_and(|it| it.is_cordoned);
+        let reached = match entry.state {
+            State::Available => Milestone::Available,
+            State::Loading if !is_drained => Milestone::Scheduled,
+            _ => Milestone::Requested,
+        };
+        // A replacement that is evicted while it loads has to start again, through no fault of its
+        // own.
+        let is_evicted = is_drained && reached < entry.reached;
+        if is_evicted || reached > entry.reached {
+            (entry.reached, entry.progress_time) = (reached, now);
+        }
+        let has_got_turn = matches!(previous, State::WaitingForTurn | State::WaitingForRollout)
+            && entry.state == State::Starting
+            && entry.reached == Milestone::Requested;
+        if has_got_turn || (entry.state == State::Needed && previous != State::Needed) {
+            entry.progress_time = now;
+        }
+        if entry.cause != Cause::Eviction || entry.reached > Milestone::Requested {
+            return;
+        }
+        // The rollout of a large set can take hours, so only its first steps count.
+        let of_others = match entry.state {
+            State::WaitingForRollout => self
+                .last_rollout_step
+                .filter(|it| *it < after(entry.since, self.wait.saturating_mul(2))),
+            _ => queue.last_progress(entry),
+        };
+        if let Some(time) = of_others.filter(|it| *it <= now) {
+            entry.progress_time = entry.progress_time.max(time);
+        }
+    }
+}
+
+/// Returns whether an extra group occupies nodes that it may have to release. A replacement keeps
+/// its nodes once it is scheduled, but a returning index only once it serves.
+fn may_release(entry: &Replacement, extra: &ObservedGroup) -> bool {
+    let is_loading_index =
+        entry.cause != Cause::Eviction && extra.is_placed && extra.available_at.is_none();
+    (extra.is_partially_scheduled || is_loading_index)
+        && extra.newly_unready_until.is_none()
+        && extra.members.may_be_recreated_for_capacity()
+}
+
+/// Decides whether an extra group releases its nodes. The decision is stored first, and the group
+/// is returned for deletion by the next reconcile. Otherwise its successor could start at once, and
+/// take the nodes back.
+fn release(
+    entry: &mut Replacement,
+    extra: &ObservedGroup,
+    queue: &Queue,
+    now: Timestamp,
+) -> Option<Members> {
+    if is_releasing(entry, now) {
+        return Some(extra.members.clone());
+    }
+    // The surge group serves, so a returning index that does not fit has no reason to hold nodes.
+    // Its pods first stay pending for long enough that a node autoscaler sees them.
+    let does_not_fit = entry.cause != Cause::Eviction
+        && extra.is_partially_scheduled
+        && extra.placement != Placement::Preempting
+        && changed_at(&extra.members).is_some_and(|it| settled(it) <= now);
+    if queue.is_in_the_way(entry, &extra.members, now) {
+        entry.release_time = Some(now);
+    } else if does_not_fit {
+        entry.release_time = Some(now);
+        entry.empty_nodes = Some(queue.empty_nodes);
+    }
+    None
+}
+
+/// Returns whether the extra group of `entry` has just had to release its nodes, and the scheduler
+/// may not have reused them yet.
+fn is_releasing(entry: &Replacement, now: Timestamp) -> bool {
+    entry
+        .release_time
+        .is_some_and(|it| (it..settled(it)).contains(&now))
+}

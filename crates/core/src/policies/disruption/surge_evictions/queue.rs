@@ -1,0 +1,362 @@
+//! Orders the groups of all namespaces that need the same nodes, so that an [extra
+//! group](Replacement::extra_group) never blocks a more urgent group.
+//!
+//! lws does not know what fits on a node, and only observes what the scheduler does. A pending
+//! group takes every free node that it can use. So the *spare nodes* of a pool are those that the
+//! extra groups occupy, and a group *fits* if it needs no more than those.
+//!
+//! Each set decides only about its own groups, from the entries that all sets have stored.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use jiff::{SignedDuration, Timestamp};
+use lws_api::names::label;
+
+use crate::cache::Cache;
+use crate::model::numbers::count;
+use crate::model::state::replacements::{self, Cause, Milestone, Replacement, State};
+use crate::model::{Lws, Members, ObjectKey, Pod};
+use crate::policies::capacity::{Lack, Pool, SETTLE_TIME, Shortage, Shortages};
+use crate::resources::group_size;
+use crate::resources::requests::devices;
+
+/// How urgently a group needs nodes, the most urgent first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Urgency {
+    /// Its set lacks the group.
+    Lacking,
+    /// An eviction waits for the group.
+    Replacement,
+    /// A surge group serves in place of this Ordinal group.
+    Returning,
+}
+
+impl Urgency {
+    fn of(entry: &Replacement) -> Self {
+        match entry.cause {
+            Cause::Eviction => Self::Replacement,
+            Cause::Recreation | Cause::StuckPod | Cause::Rollout => Self::Returning,
+        }
+    }
+}
+
+/// A group that waits for nodes, or an extra group that occupies some.
+#[derive(Clone, Debug, PartialEq)]
+struct Contender {
+    set: ObjectKey,
+    urgency: Urgency,
+    /// The stored entry. A group that a set lacks has none, so one is derived from its pods.
+    entry: Replacement,
+    /// `waitForReplacementSeconds` of the set.
+    wait: Option<SignedDuration>,
+    priority: i32,
+    /// The devices that the whole group requests, or its pods if it requests none.
+    needed: u64,
+    /// How much of `needed` is on nodes that the observing set could use.
+    occupied: u64,
+    /// When the leader was created, or a pod was last bound.
+    changed_at: Option<Timestamp>,
+    /// Whether volumes or its own pods tie the group to certain nodes, so that others are useless
+    /// to it.
+    is_confined: bool,
+    pool: Arc<Pool>,
+}
+
+/// The groups that compete for the nodes of one set, including its own. Empty unless the set has an
+/// extra group.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Queue {
+    set: ObjectKey,
+    wait: SignedDuration,
+    contenders: Vec<Contender>,
+    /// How many schedulable nodes of the set's pool run no pod of a set, apart from the set's own
+    /// extra groups.
+    pub(super) empty_nodes: u32,
+}
+
+impl Queue {
+    pub(crate) fn observe(lws: &Lws, cache: &Cache) -> Self {
+        let own = stored_entries(lws, cache);
+        let Some(wait) = lws.replacement_wait().filter(|_| !own.is_empty()) else {
+            return Self::default();
+        };
+        let mut pools = BTreeMap::new();
+        let mut pool_of = |set: &Lws| {
+            let pool = pools.entry(Pool::key(set));
+            Arc::clone(pool.or_insert_with(|| Arc::new(Pool::of(set, cache))))
+        };
+        let own_pool = pool_of(lws);
+        let mut contenders = Vec::new();
+        for set in cache.sets_that_need_nodes() {
+            let pool = pool_of(set);
+            if Arc::ptr_eq(&pool, &own_pool) || pool.competes_with(&own_pool) {
+                let observer = Observer {
+                    set,
+                    pool,
+                    own_pool: &own_pool,
+                    cache,
+                };
+                contenders.extend(observer.contenders());
+            }
+        }
+        Self {
+            set: lws.key().clone(),
+            wait,
+            contenders,
+            empty_nodes: empty_nodes(lws, &own, &own_pool, cache),
+        }
+    }
+
+    fn is_own(&self, contender: &Contender, entry: &Replacement) -> bool {
+        contender.set == self.set && contender.entry.group == entry.group
+    }
+
+    fn others<'a>(&'a self, entry: &'a Replacement) -> impl Iterator<Item = &'a Contender> {
+        self.contenders.iter().filter(|it| !self.is_own(it, entry))
+    }
+
+    /// Returns the groups that may go before the extra group of `entry`, whose leader has this
+    /// `priority`. A replacement never waits for a group with a lower pod priority.
+    // Test: `replacement_yields_to_no_group_of_a_lower_priority`.
+    fn rivals<'a>(
+        &'a self,
+        entry: &'a Replacement,
+        priority: i32,
+    ) -> impl Iterator<Item = &'a Contender> {
+        let is_returning = Urgency::of(entry) == Urgency::Returning;
+        self.others(entry)
+            .filter(move |it| is_returning || it.priority >= priority)
+    }
+
+    fn spare(&self) -> u64 {
+        let contenders = self.contenders.iter();
+        let extra = contenders.filter(|it| it.urgency != Urgency::Lacking);
+        extra.map(|it| it.occupied).fold(0, u64::saturating_add)
+    }
+
+    /// Returns whether the extra group of `entry` would fit on the spare nodes.
+    pub(super) fn fits(&self, entry: &Replacement) -> bool {
+        let own = self.contenders.iter().find(|it| self.is_own(it, entry));
+        own.is_some_and(|it| it.needed <= self.spare())
+    }
+
+    /// Returns until when `other` may delay a group of this set. The set's own wait is a limit too,
+    /// so that a tenant gains nothing from a long one.
+    fn turn_end(&self, other: &Contender) -> Timestamp {
+        let wait = other.wait.map_or(self.wait, |it| it.min(self.wait));
+        after(other.entry.progress_time, wait)
+    }
+
+    fn is_older(&self, other: &Contender, entry: &Replacement) -> bool {
+        (other.entry.since, &other.set, &other.entry.group) < (entry.since, &self.set, &entry.group)
+    }
+
+    /// Returns whether `other` is a replacement whose progress counts for `entry`. That is limited
+    /// to those requested before the first wait of `entry` ended, so no set can extend the wait
+    /// forever.
+    // Test: `wait_starts_again_only_for_replacements_that_are_ahead`.
+    fn is_ahead(&self, other: &Contender, entry: &Replacement) -> bool {
+        other.urgency == Urgency::Replacement && other.entry.since < after(entry.since, self.wait)
+    }
+
+    /// Returns whether `other` should get nodes before the extra group of `entry`. A group that
+    /// does not fit goes before no other, because it would only keep them from starting.
+    // Test: `replacement_that_does_not_fit_delays_no_other`.
+    fn goes_before(&self, other: &Contender, entry: &Replacement, now: Timestamp) -> bool {
+        let has_turn = other.entry.fits && now < self.turn_end(other);
+        let fits = match other.urgency {
+            Urgency::Lacking => other.needed <= self.spare().saturating_add(other.occupied),
+            Urgency::Replacement | Urgency::Returning => other.entry.fits,
+        };
+        if other.is_confined {
+            false
+        } else if other.urgency != Urgency::of(entry) {
+            other.urgency < Urgency::of(entry) && fits
+        } else {
+            let has_own_turn = entry.fits && now < entry.wait_end(self.wait);
+            has_turn && (!has_own_turn || self.is_older(other, entry))
+        }
+    }
+
+    /// Returns whether the extra group of `entry` must keep its scheduling gate for another group.
+    ///
+    /// A replacement waits only for a group that is taking free nodes, or may be about to. If no
+    /// node is free, all replacements start, so that a node autoscaler sees their pods.
+    // Test: `extra_groups_start_in_the_order_of_their_urgency`.
+    pub(super) fn must_wait(&self, entry: &Replacement, priority: i32, now: Timestamp) -> bool {
+        let urgency = Urgency::of(entry);
+        let rivals = self.rivals(entry, priority);
+        rivals.filter(|it| now < self.turn_end(it)).any(|other| {
+            let is_older = self.is_older(other, entry);
+            let is_first = match other.entry.state {
+                State::WaitingForTurn => is_older,
+                State::Starting => {
+                    (is_older && now < settled(other.entry.progress_time))
+                        || self.goes_before(other, entry, now)
+                }
+                State::WaitingForNodes => other.occupied > 0 && self.goes_before(other, entry, now),
+                State::WaitingForRollout | State::Loading | State::Available | State::Needed => {
+                    return false;
+                }
+            };
+            match urgency {
+                Urgency::Returning => other.urgency < urgency || is_first,
+                Urgency::Lacking | Urgency::Replacement => is_first && self.is_ahead(other, entry),
+            }
+        })
+    }
+
+    /// Returns whether a more urgent group waits for nodes that `group`, the extra group of
+    /// `entry`, occupies.
+    ///
+    /// lws cannot know whether the scheduler will use those nodes. So it releases them again for
+    /// the same group only if that group has gained a node since.
+    // Test: `extra_group_releases_its_nodes_to_a_more_urgent_group_that_fits`.
+    pub(super) fn is_in_the_way(
+        &self,
+        entry: &Replacement,
+        group: &Members,
+        now: Timestamp,
+    ) -> bool {
+        let last_release = entry.release_time.map(Timestamp::as_second);
+        self.rivals(entry, group.leader.priority).any(|other| {
+            other.entry.state == State::WaitingForNodes
+                && other.changed_at.map(Timestamp::as_second) > last_release
+                && group.pods().any(|pod| other.pool.contains(&pod.node))
+                && self.goes_before(other, entry, now)
+        })
+    }
+
+    /// Returns the last time at which a replacement made progress that is older than `entry`, or
+    /// has overtaken it.
+    pub(super) fn last_progress(&self, entry: &Replacement) -> Option<Timestamp> {
+        self.others(entry)
+            .filter(|it| self.is_ahead(it, entry))
+            .filter(|it| self.is_older(it, entry) || it.entry.reached > Milestone::Requested)
+            .map(|it| it.entry.progress_time)
+            .max()
+    }
+}
+
+/// Reads the groups of one set that compete for the nodes in `own_pool`.
+struct Observer<'a> {
+    set: &'a Lws,
+    pool: Arc<Pool>,
+    own_pool: &'a Pool,
+    cache: &'a Cache,
+}
+
+impl Observer<'_> {
+    fn contenders(&self) -> Vec<Contender> {
+        let entries = stored_entries(self.set, self.cache);
+        let pod = |name: &str| self.cache.pod(&self.set.key().sibling(name));
+        let mut contenders = Vec::new();
+        for entry in &entries {
+            let extra = entry.extra_group().and_then(pod);
+            if entry.extra_group().is_some() || entry.state == State::Starting {
+                let priority = extra.or(pod(&entry.group)).map_or(0, |it| it.priority);
+                let members = extra.map(|leader| self.cache.members(leader));
+                contenders.push(self.contender(entry.clone(), priority, members.as_ref()));
+            }
+        }
+        // Only a group of a revision that has served outranks the extra groups of other sets. One
+        // group stands for the set, so that a tenant gains nothing from a large `spec.replicas`.
+        // Test: `only_a_group_that_has_served_outranks_a_replacement`.
+        let shortages = Shortages::observe(self.set, self.cache).groups;
+        let lacking = shortages.iter().filter(|it| {
+            let leader = &it.members.leader;
+            it.lacks(Lack::Nodes)
+                && self
+                    .set
+                    .was_ever_available(leader.meta.label(label::REVISION))
+                && !entries
+                    .iter()
+                    .any(|it| it.extra_group() == Some(&leader.key().name))
+        });
+        let groups = lacking.map(|it| &it.members);
+        if let Some(group) = groups.max_by_key(|it| count(it.pods().filter(|it| it.is_bound()))) {
+            let since = changed_at(group).unwrap_or_default();
+            let entry = Replacement {
+                state: State::WaitingForNodes,
+                ..Replacement::new("", Cause::Recreation, since)
+            };
+            contenders.push(Contender {
+                urgency: Urgency::Lacking,
+                ..self.contender(entry, group.leader.priority, Some(group))
+            });
+        }
+        contenders
+    }
+
+    fn contender(&self, entry: Replacement, priority: i32, group: Option<&Members>) -> Contender {
+        let (leader, worker) = amounts(self.set);
+        let workers = u64::from(group_size(&self.set.spec).saturating_sub(1));
+        let pods = group.into_iter().flat_map(Members::pods);
+        let shortage = group.and_then(|it| Shortage::of(it, self.set, self.cache));
+        Contender {
+            set: self.set.key().clone(),
+            urgency: Urgency::of(&entry),
+            entry,
+            wait: self.set.replacement_wait(),
+            priority,
+            needed: leader.saturating_add(worker.saturating_mul(workers)),
+            occupied: pods
+                .filter(|pod| self.own_pool.contains(&pod.node))
+                .map(|pod| if pod.is_leader() { leader } else { worker })
+                .fold(0, u64::saturating_add),
+            changed_at: group.and_then(changed_at),
+            is_confined: shortage.is_some_and(|it| it.is_confined() || it.lacks(Lack::Volumes)),
+            pool: self.pool.clone(),
+        }
+    }
+}
+
+fn stored_entries(lws: &Lws, cache: &Cache) -> Vec<Replacement> {
+    let workload = cache.leader_workload(lws);
+    workload.map(replacements::read).unwrap_or_default()
+}
+
+/// Returns how many devices a leader and a worker request. If neither requests any, each pod counts
+/// as one.
+fn amounts(lws: &Lws) -> (u64, u64) {
+    let template = &lws.spec.leader_worker_template;
+    let total = |template| devices(template).into_values().fold(0, u64::saturating_add);
+    match (
+        total(template.leader_template()),
+        total(&template.worker_template),
+    ) {
+        (0, 0) => (1, 1),
+        amounts => amounts,
+    }
+}
+
+/// Returns when the leader of `group` was created, or one of its pods was last bound.
+pub(super) fn changed_at(group: &Members) -> Option<Timestamp> {
+    let bindings = group.pods().filter_map(|pod| pod.conditions.scheduled_at());
+    bindings.chain(group.leader.meta.creation_timestamp).max()
+}
+
+fn empty_nodes(lws: &Lws, entries: &[Replacement], pool: &Pool, cache: &Cache) -> u32 {
+    let is_extra = |pod: &Pod| {
+        let leader = cache.leader_of(pod).map(|it| &*it.key().name);
+        pod.meta.lws_key().as_ref() == Some(lws.key())
+            && entries.iter().any(|it| it.extra_group() == leader)
+    };
+    count(cache.all_nodes().filter(|node| {
+        let name = &node.meta.key.name;
+        pool.contains(name)
+            && !node.is_cordoned
+            && node.state.ready_since().is_some()
+            && cache.pods_on(name).all(|pod| is_extra(pod))
+    }))
+}
+
+/// Returns the time by which the scheduler has reacted to a change at `time`.
+pub(super) fn settled(time: Timestamp) -> Timestamp {
+    time.checked_add(SETTLE_TIME).unwrap_or(Timestamp::MAX)
+}
+
+pub(super) fn after(time: Timestamp, delay: SignedDuration) -> Timestamp {
+    time.checked_add(delay).unwrap_or(Timestamp::MAX)
+}
