@@ -251,6 +251,15 @@ impl TestContext {
         Box::pin(Self::run(self.env.clone(), generated_namespace(), test)).await
     }
 
+    /// Runs a test like [`TestContext::in_new_namespace`], in a namespace with the given name.
+    pub async fn in_namespace(
+        &self,
+        name: &str,
+        test: impl AsyncFnOnce(&Self) -> Result<()>,
+    ) -> Result<()> {
+        Box::pin(Self::run(self.env.clone(), json!({"name": name}), test)).await
+    }
+
     /// Runs a scenario for each case in a namespace of its own, `at_once` at a time. An error does
     /// not stop the other cases.
     pub async fn for_every_case<Case: Copy + Debug>(

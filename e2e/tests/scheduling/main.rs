@@ -18,6 +18,7 @@ mod capacity {
 mod disruption {
     mod budgets;
     mod evictions;
+    mod fleet;
     mod late_failures;
     mod pause;
     mod racks;
