@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, Result};
+use jiff::{SignedDuration, Timestamp};
 use kube::api::{Api, ApiResource, DynamicObject, ListParams, Patch, PatchParams, PostParams};
 use kube::core::GroupVersionKind;
 use serde_json::{Value, json};
@@ -13,14 +14,27 @@ use crate::object::Kind;
 impl TestContext {
     /// Creates the objects that [`TestContext::record`] returned, including their status and
     /// `managedFields`, and rewrites references to their UIDs. All controllers must be stopped.
+    ///
+    /// Only the API server can set a `creationTimestamp`. So if the objects have one, each is
+    /// created as long after the first object as in the recording, and all their times are shifted
+    /// to match.
     pub async fn restore(&self, recorded: &str) -> Result<()> {
         let mut uids: BTreeMap<String, String> = BTreeMap::new();
+        let mut shift = None;
         for line in recorded.lines() {
             let mut json = line.to_owned();
             for (old, new) in &uids {
                 json = json.replace(old, new);
             }
-            let object: Value = serde_json::from_str(&json)?;
+            let mut object: Value = serde_json::from_str(&json)?;
+            if let Some(created_at) = creation_time(&object) {
+                let now = Timestamp::now();
+                let seconds = *shift.get_or_insert(now.as_second() - created_at.as_second());
+                let shift = SignedDuration::from_secs(seconds);
+                adapt_to_new_object(&mut object, shift);
+                let delay = now.duration_until(created_at + shift);
+                tokio::time::sleep(delay.try_into().unwrap_or_default()).await;
+            }
             let recorded = object["metadata"]["uid"].as_str().map(str::to_owned);
             let created = self.restore_one(object).await?;
             uids.extend(recorded.map(|recorded| (recorded, created)));
@@ -54,6 +68,28 @@ impl TestContext {
 
     /// Returns the objects in the namespace as JSON lines, with owners before their dependents.
     pub async fn record(&self) -> Result<String> {
+        let mut objects = owners_first(self.list_all().await?);
+        for object in &mut objects {
+            remove_metadata(object, "creationTimestamp");
+        }
+        Ok(json_lines(&objects))
+    }
+
+    /// Returns the objects like [`TestContext::record`], but oldest first and with their
+    /// `creationTimestamp`. Omits the `managedFields` of objects without server-side apply.
+    pub async fn record_with_ages(&self) -> Result<String> {
+        let mut objects = owners_first(self.list_all().await?);
+        objects.sort_by_key(creation_time);
+        for object in &mut objects {
+            let entries = object["metadata"]["managedFields"].as_array();
+            if !entries.is_some_and(|all| all.iter().any(|it| it["operation"] == "Apply")) {
+                remove_metadata(object, "managedFields");
+            }
+        }
+        Ok(json_lines(&objects))
+    }
+
+    async fn list_all(&self) -> Result<Vec<Value>> {
         let unwatched = [
             GroupVersionKind::gvk("apps", "v1", "ReplicaSet"),
             GroupVersionKind::gvk("policy", "v1", "PodDisruptionBudget"),
@@ -70,23 +106,64 @@ impl TestContext {
                 let mut object = serde_json::to_value(&object)?;
                 object["apiVersion"] = resource.api_version.clone().into();
                 object["kind"] = resource.kind.clone().into();
-                for field in ["resourceVersion", "creationTimestamp", "generation"] {
-                    object["metadata"]
-                        .as_object_mut()
-                        .and_then(|metadata| metadata.remove(field));
-                }
+                remove_metadata(&mut object, "resourceVersion");
+                remove_metadata(&mut object, "generation");
                 objects.push(object);
             }
         }
-        Ok(owners_first(objects))
+        Ok(objects)
     }
 }
 
-/// Formats objects as JSON lines, each after all of its owners.
-fn owners_first(mut objects: Vec<Value>) -> String {
+fn remove_metadata(object: &mut Value, field: &str) {
+    if let Some(metadata) = object["metadata"].as_object_mut() {
+        metadata.remove(field);
+    }
+}
+
+fn creation_time(object: &Value) -> Option<Timestamp> {
+    object["metadata"]["creationTimestamp"]
+        .as_str()?
+        .parse()
+        .ok()
+}
+
+/// Shifts every time, also at the start of a value such as `TIME,drain`. Sets every
+/// `observedGeneration` to 1, which is the generation of a new object.
+fn adapt_to_new_object(value: &mut Value, shift: SignedDuration) {
+    match value {
+        Value::String(text) => {
+            let (start, rest) = text.split_at(text.find(',').unwrap_or(text.len()));
+            if let Ok(time) = start.parse::<Timestamp>() {
+                *text = format!("{}{rest}", time + shift);
+            }
+        }
+        Value::Array(items) => {
+            for item in items {
+                adapt_to_new_object(item, shift);
+            }
+        }
+        Value::Object(fields) => {
+            for (name, field) in fields {
+                if name == "observedGeneration" {
+                    *field = json!(1);
+                }
+                adapt_to_new_object(field, shift);
+            }
+        }
+        Value::Null | Value::Bool(_) | Value::Number(_) => {}
+    }
+}
+
+fn json_lines(objects: &[Value]) -> String {
+    objects.iter().map(|object| format!("{object}\n")).collect()
+}
+
+/// Sorts objects so that each comes after all of its owners.
+fn owners_first(mut objects: Vec<Value>) -> Vec<Value> {
     let uid = |object: &Value| object["metadata"]["uid"].to_string();
     let mut unwritten: BTreeSet<String> = objects.iter().map(uid).collect();
-    let mut lines = String::new();
+    let mut sorted = Vec::new();
     while !objects.is_empty() {
         let owners = |object: &Value| {
             let owners = object["metadata"]["ownerReferences"].as_array();
@@ -100,9 +177,9 @@ fn owners_first(mut objects: Vec<Value>) -> String {
         assert!(!ready.is_empty(), "the owner references form a cycle");
         for object in ready {
             unwritten.remove(&uid(&object));
-            lines.push_str(&format!("{object}\n"));
+            sorted.push(object);
         }
         objects = rest;
     }
-    lines
+    sorted
 }

@@ -23,6 +23,7 @@ mod dedicated {
     mod tenant_isolation;
     mod unrelated_objects;
     mod upgrade;
+    mod upgrade_in_progress;
     mod volcano;
     mod without_webhooks;
 }
