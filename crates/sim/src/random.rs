@@ -49,6 +49,13 @@ impl Rng {
         self.try_choose(list).expect("the list is empty").clone()
     }
 
+    /// Puts a list into a random order.
+    pub fn shuffle<T>(&mut self, list: &mut [T]) {
+        for last in (1..list.len()).rev() {
+            list.swap(last, self.u64(..last as u64 + 1) as usize);
+        }
+    }
+
     /// Returns a random element, or `None` if the list is empty.
     pub fn try_choose<'a, T>(&mut self, list: &'a [T]) -> Option<&'a T> {
         list.get(self.u64(..list.len() as u64) as usize)

@@ -42,6 +42,7 @@ mod ds_steps;
 mod ds_stopped;
 pub mod experiment;
 mod failure_policy;
+pub mod fleets;
 mod gang;
 mod generators;
 mod hash;
@@ -125,6 +126,7 @@ pub fn suite(name: &str) -> Vec<Scenario> {
         "incidents" => incidents::scenarios(),
         "corrections" => corrections::scenarios(),
         "pool_upgrades" => pool_upgrades::scenarios(),
+        "fleets" => fleets::scenarios(),
         "pairs" => pairs::scenarios(),
         "published" => published::scenarios(),
         "avoidance" => avoidance::scenarios(),

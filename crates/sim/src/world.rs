@@ -17,6 +17,7 @@ mod gangs;
 mod groups;
 mod managers;
 mod nodes;
+mod pool_upgrade;
 mod quota;
 mod setup;
 
@@ -27,6 +28,7 @@ use std::time::Duration;
 pub use faults::Faults;
 use jiff::{SignedDuration, Timestamp};
 use lws_core::plan::Reason;
+pub use pool_upgrade::PoolUpgrade;
 use serde_json::json;
 pub use setup::{ChildMode, Crash, CrashPoint, DsConfig, GangConfig, Setup};
 
@@ -166,6 +168,7 @@ pub struct World {
     initial_list_lag: u64,
     active_faults: ActiveFaults,
     drains: disruptions::Drains,
+    pool_upgrade: pool_upgrade::Progress,
     /// The outage that the Nodes show.
     lost_node: Option<(&'static str, nodes::OutageKind)>,
     /// Number of leader election candidates started, which keeps their identities unique.
@@ -176,8 +179,8 @@ pub struct World {
     load: Option<i64>,
     /// The nodes that the gang scheduler has reserved for pods that are not bound yet.
     reservations: scheduler::Reservations,
-    /// The models that have been loaded, each with its node.
-    loaded: BTreeSet<[String; 2]>,
+    /// The models that have been loaded, each with its namespace and node.
+    loaded: BTreeSet<[String; 3]>,
     /// The nodes that have a broken GPU.
     gpu_faults: BTreeMap<&'static str, crate::actors::kubelet::GpuFault>,
     /// The images that have stopped working.
@@ -241,6 +244,7 @@ impl World {
             initial_list_lag: 0,
             active_faults: ActiveFaults::default(),
             drains: disruptions::Drains::default(),
+            pool_upgrade: pool_upgrade::Progress::default(),
             lost_node: None,
             started: 0,
             exploring: false,
@@ -292,6 +296,7 @@ impl World {
         }
         self.sync_node_conditions()?;
         self.sync_drains()?;
+        self.sync_pool_upgrade()?;
         let actions = self.enabled_actions();
         let total: u64 = actions.iter().map(|(_, weight)| weight).sum();
         let mut remaining = self.rng.u64(..total);
@@ -369,6 +374,7 @@ impl World {
             .chain(self.pod_timer)
             .chain(self.outage_deadlines())
             .chain(self.drains.deadlines())
+            .chain(self.pool_upgrade.deadlines())
             .chain([
                 self.wait_until,
                 self.active_faults.server_down,
@@ -395,7 +401,7 @@ impl World {
         // case, the clock advances to the next deadline below.
         let awaits_set = matches!(
             self.user_actions.front(),
-            Some(UserAction::UntilAvailable | UserAction::UntilProtected)
+            Some(UserAction::UntilAvailable | UserAction::UntilProtected | UserAction::Until(_))
         );
         if is_converged && !awaits_set {
             match self.user_actions.front() {

@@ -26,6 +26,8 @@ pub const REJECTED: &str = "rejected";
 pub const REJECTED_WORKERS: &str = "rejected-workers";
 /// The reason in the status of a rejected pod.
 pub const REJECTION: &str = "UnexpectedAdmissionError";
+/// The name of a ServiceAccount that does not exist. Admission denies its pods, also in a dry run.
+pub const MISSING_ACCOUNT: &str = "missing";
 /// Annotation of a pod whose status the test sets itself.
 pub const MANUAL_STATUS: &str = "e2e.lws/manual-status";
 
@@ -58,6 +60,8 @@ pub enum GpuFault {
 pub enum ImageFault {
     /// Its tag is gone, or the registry is away.
     Unpullable,
+    /// Its containers start, but never become ready.
+    Hangs,
     /// Its leaders crash while they load, as with an expired token.
     Crashes,
     /// Only this many leaders of the first role crash, and later ones load.

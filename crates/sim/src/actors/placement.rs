@@ -22,7 +22,12 @@ pub fn is_eligible(store: &Store, pod: &Value, node: &str) -> bool {
     let object = store.get(&Key::new(Kind::Node, "", node));
     let selector = pod["spec"]["nodeSelector"].as_object();
     let mut desired = selector.into_iter().flatten();
-    !object.is_some_and(|object| repels_pods(object))
+    let repels = if tolerates_every_taint(pod) {
+        is_lost
+    } else {
+        repels_pods
+    };
+    !object.is_some_and(|object| repels(object))
         && desired.all(|(name, value)| object.map_or("", |object| label(object, name)) == *value)
 }
 
@@ -59,13 +64,24 @@ fn meets_pod_affinity(store: &Store, key: &Key, pod: &Value, node: &str) -> bool
     })
 }
 
-/// Returns whether a node is cordoned, tainted or not ready. Tolerations are not modeled.
+/// Returns whether a node is cordoned, tainted or not ready.
 pub fn repels_pods(node: &Value) -> bool {
     let mut taints = node["spec"]["taints"].as_array().into_iter().flatten();
-    let is_lost = node["status"]["conditions"].is_array() && !is_condition_true(node, "Ready");
-    is_lost
+    is_lost(node)
         || node["spec"]["unschedulable"] == true
         || taints.any(|taint| taint["effect"] == "NoSchedule")
+}
+
+fn is_lost(node: &Value) -> bool {
+    node["status"]["conditions"].is_array() && !is_condition_true(node, "Ready")
+}
+
+/// Returns whether a pod tolerates every taint, and so also a cordon. Tolerations of single taints
+/// are not modeled.
+fn tolerates_every_taint(pod: &Value) -> bool {
+    let mut tolerations = pod["spec"]["tolerations"].as_array().into_iter().flatten();
+    tolerations
+        .any(|it| it["operator"] == "Exists" && it["key"].is_null() && it["effect"].is_null())
 }
 
 /// Returns the score of each of the `nodes` that fit a pod.

@@ -10,6 +10,7 @@ use super::kubelet::{Event, UNREADY_LABEL};
 use crate::apiserver::foreign_webhook::ForeignWebhook;
 use crate::apiserver::{Cascade, Key, Kind};
 use crate::random::Rng;
+use crate::world::{PoolUpgrade, World};
 
 /// The number of pods that each of the three nodes can hold.
 pub type NodeCapacity = [i64; 3];
@@ -121,6 +122,8 @@ pub enum UserAction {
     Settle,
     /// Ends the run, whether or not the cluster has converged.
     Stop,
+    /// Waits until a condition holds.
+    Until(fn(&World) -> bool),
     /// Waits until the DisaggregatedSet or LeaderWorkerSet reports Available, even under faults.
     UntilAvailable,
     /// Waits like [`Self::UntilAvailable`], until the set also reports DisruptionProtected.
@@ -137,8 +140,16 @@ pub enum UserAction {
     DeleteNode(&'static str),
     /// Drains these nodes, this many at once. Each is replaced within this many seconds.
     UpgradeNodes(Vec<&'static str>, usize, u64),
+    /// Starts to replace nodes with new ones of other names. The script continues.
+    UpgradePool(PoolUpgrade),
     /// Applies an action to the first of these nodes that has a pod of the first role, if any does.
     OnUsedNode(Vec<&'static str>, fn(&'static str) -> UserAction),
+    /// Applies an action to the first of these nodes that has a matching pod, if any does.
+    OnNodeOf(
+        Vec<&'static str>,
+        fn(&Value) -> bool,
+        fn(&'static str) -> UserAction,
+    ),
     /// Makes every later start of an image fail, or with `None` succeed again.
     SetImageFault(&'static str, Option<super::kubelet::ImageFault>),
     /// Makes the pods that now run on a node ignore SIGKILL. The node stays Ready.

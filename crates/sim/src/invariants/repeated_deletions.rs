@@ -44,6 +44,7 @@ pub struct History {
 /// The values that a leader shares with its replacement.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Position {
+    namespace: String,
     set: String,
     revision: String,
     /// `None` with Hash identity, where the next new leader of the revision is the replacement.
@@ -54,6 +55,7 @@ impl Position {
     fn of(leader: &Value) -> Self {
         let is_hash = controller(leader).is_some_and(|owner| owner["kind"] == "ReplicaSet");
         Self {
+            namespace: leader["metadata"]["namespace"].to_string(),
             set: label(leader, labels::NAME).to_owned(),
             revision: label(leader, labels::REVISION).to_owned(),
             index: (!is_hash).then(|| label(leader, labels::GROUP_INDEX).to_owned()),

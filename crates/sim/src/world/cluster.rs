@@ -123,7 +123,11 @@ impl World {
         let deleted = removed - SignedDuration::from_secs(grace);
         let since_start =
             Duration::try_from(deleted.duration_since(wall_time(Duration::ZERO))).ok()?;
-        Some(since_start + Duration::from_secs(self.setup.termination_seconds))
+        let mut seconds = self.setup.termination_seconds;
+        if self.setup.enforces_grace_periods {
+            seconds = seconds.min(grace.unsigned_abs());
+        }
+        Some(since_start + Duration::from_secs(seconds))
     }
 
     /// Returns the exit times of all terminating pods.
@@ -250,6 +254,12 @@ impl World {
                     self.user_action(action(node));
                 }
             }
+            UserAction::OnNodeOf(nodes, is_selected, action) => {
+                let has_pod = |node: &&str| pods_on(&self.store, node).any(|it| is_selected(it.1));
+                if let Some(node) = nodes.into_iter().find(has_pod) {
+                    self.user_action(action(node));
+                }
+            }
             UserAction::SetImageFault(image, fault) => {
                 self.image_faults.insert(image, fault);
                 self.cached_actions.0 = 0;
@@ -271,6 +281,7 @@ impl World {
                 self.drains
                     .plan_upgrade(&nodes, at_once, Duration::from_secs(boot))
             }
+            UserAction::UpgradePool(upgrade) => self.pool_upgrade.start(upgrade),
             UserAction::CancelDrain(node) => self.cancel_drain(node),
             UserAction::Drift(node) => self.write("user", node_autoscaler::drift(node)),
             UserAction::RejectPods(seconds) => self.active_faults.pods_rejected = after(seconds),
@@ -289,6 +300,7 @@ impl World {
             }
             UserAction::Settle
             | UserAction::Stop
+            | UserAction::Until(_)
             | UserAction::UntilAvailable
             | UserAction::UntilProtected
             | UserAction::UntilRolloutStep(_) => {}
@@ -327,9 +339,14 @@ fn workload_key(key: &Key, object: &Value) -> Key {
     Key::new(kind, &key.namespace, name)
 }
 
-/// Returns the role of a pod, or else its set, and its node.
-fn model_and_node(pod: &Value) -> [String; 2] {
+/// Returns the namespace of a pod, its role or else its set, and its node.
+fn model_and_node(pod: &Value) -> [String; 3] {
     let labels = &pod["metadata"]["labels"];
     let model = labels.get(ds_label::ROLE).unwrap_or(&labels[NAME]);
-    [model, &pod["spec"]["nodeName"]].map(Value::to_string)
+    [
+        &pod["metadata"]["namespace"],
+        model,
+        &pod["spec"]["nodeName"],
+    ]
+    .map(Value::to_string)
 }

@@ -45,8 +45,8 @@ pub(super) struct Drains {
     at_once: usize,
     /// The time at which each drain began.
     starts: BTreeMap<&'static str, Duration>,
-    /// The time that the longest finished drain took.
-    longest: Duration,
+    /// The time that each finished drain took.
+    durations: Vec<Duration>,
     /// The UIDs of the pods whose eviction the autoscaler does not repeat. Karpenter stops after a
     /// 404 or a 409, even if the pod remains.
     finished: BTreeSet<String>,
@@ -85,7 +85,13 @@ impl World {
     /// Returns the time that the longest drain took, or `None` unless all have ended.
     pub fn longest_drain(&self) -> Option<Duration> {
         let drains = &self.drains;
-        (drains.queue.is_empty() && drains.unfinished.is_empty()).then_some(drains.longest)
+        let longest = drains.durations.iter().max().copied().unwrap_or_default();
+        (drains.queue.is_empty() && drains.unfinished.is_empty()).then_some(longest)
+    }
+
+    /// Returns the time that each finished drain took.
+    pub fn drain_durations(&self) -> &[Duration] {
+        &self.drains.durations
     }
 
     /// Cordons a node and starts to evict its pods, as `kubectl drain` without a timeout does.
@@ -129,14 +135,15 @@ impl World {
         Ok(())
     }
 
-    fn end_drains(&mut self) {
+    pub(super) fn end_drains(&mut self) {
         for node in self.drains.unfinished.clone() {
             let is_evicting = self.drains.pending.iter().any(|(_, other)| *other == node);
             if is_evicting || pods_on(&self.store, node).next().is_some() {
                 continue;
             }
             self.drains.unfinished.remove(node);
-            self.drains.longest = self.drains.longest.max(self.now - self.drains.starts[node]);
+            let duration = self.now - self.drains.starts[node];
+            self.drains.durations.push(duration);
             if let Some(delay) = self.drains.return_delays.remove(node) {
                 self.drains.returns.insert(node, self.now + delay);
             }

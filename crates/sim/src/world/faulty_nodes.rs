@@ -72,6 +72,7 @@ impl World {
                 Some(Effect::Stuck)
             }
             (ImageFault::Unpullable, Event::Start) => Some(Effect::Due(Event::FailPull, bound)),
+            (ImageFault::Hangs, Event::Ready) => Some(Effect::Stuck),
             (_, Event::Ready) if restarts(pod) > 0 && fault != ImageFault::Unpullable => {
                 Some(Effect::Stuck)
             }
@@ -152,7 +153,7 @@ impl World {
 /// Returns whether `fault` makes `pod` crash while it loads.
 fn crashes(pod: &Value, fault: ImageFault) -> bool {
     match fault {
-        ImageFault::Unpullable => false,
+        ImageFault::Unpullable | ImageFault::Hangs => false,
         ImageFault::Crashes => is_leader(pod),
         ImageFault::CrashesTimes(times) => {
             times > 0 && is_leader(pod) && matches!(label(pod, ds_label::ROLE), "" | "a")

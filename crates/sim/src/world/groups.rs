@@ -67,14 +67,15 @@ impl World {
         let mut leaders = Vec::from_iter(pods().filter(|(_, pod)| is_leader(pod)));
         leaders.sort_by_key(|(key, pod)| {
             (
+                &key.namespace,
                 label(pod, ds_label::SLICE),
                 label(pod, ds_label::ROLE),
                 *key,
             )
         });
         let (mut first, mut placements) = (0, Vec::new());
-        for (_, leader) in leaders {
-            for (key, pod) in pods() {
+        for (leader_key, leader) in leaders {
+            for (key, pod) in pods().filter(|(key, _)| key.namespace == leader_key.namespace) {
                 if group_of(pod) == group_of(leader) && node_name(pod).is_none() {
                     let node = nodes[first + worker_index(pod)];
                     placements.push(Operation::Place(key.clone(), node.to_owned()));

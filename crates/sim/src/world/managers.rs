@@ -11,8 +11,10 @@ use lws_core::plan::{Intent, Reason};
 use lws_core::runtime::COOLDOWN;
 use serde_json::json;
 
+use super::quota::ACCOUNT_NOT_FOUND;
 use super::{CrashPoint, MANAGERS, World};
 use crate::actors::eviction::{Eviction, Reply};
+use crate::actors::kubelet::MISSING_ACCOUNT;
 use crate::apiserver::{Deletion, Key, Kind, Response, api};
 use crate::invariants::{Invariant, Violation, WriteContext, check_decision};
 use crate::mutants::Mutant;
@@ -435,6 +437,11 @@ impl World {
             && Kind::from(request.target().kind) == Kind::Pod;
         if tries_pod && !self.setup.capacity.can_create_pod(&self.store) {
             return Err(api::rejected("exceeded quota: pods".to_owned()));
+        }
+        if let Request::DryRun { body, .. } = request
+            && body["spec"]["serviceAccountName"] == MISSING_ACCOUNT
+        {
+            return Err(api::rejected(ACCOUNT_NOT_FOUND.to_owned()));
         }
         api::perform(&mut self.store, by, request)
     }

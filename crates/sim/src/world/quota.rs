@@ -10,12 +10,16 @@ use serde_json::Value;
 
 use super::World;
 use crate::actors::capacity::Capacity;
-use crate::actors::kubelet::FORBIDDEN;
+use crate::actors::kubelet::{FORBIDDEN, MISSING_ACCOUNT};
 use crate::actors::{annotation, is_leader, label, number};
 use crate::apiserver::{Commit, Key};
 use crate::invariants::capacity::lacks_capacity;
 use crate::invariants::objects::controller_uid;
 use crate::mutants::Mutant;
+
+/// The message with which admission denies a pod of the [`MISSING_ACCOUNT`].
+pub(super) const ACCOUNT_NOT_FOUND: &str =
+    "error looking up service account: serviceaccount \"missing\" not found";
 
 impl World {
     /// Returns whether admission denies a pod. A denial leaves a `FailedCreate` event.
@@ -25,6 +29,8 @@ impl World {
         }
         let message = if pod["spec"]["containers"][0]["image"] == FORBIDDEN {
             "the image is not allowed"
+        } else if pod["spec"]["serviceAccountName"] == MISSING_ACCOUNT {
+            ACCOUNT_NOT_FOUND
         } else if !self.setup.capacity.can_create_pod(&self.store) || self.webhook_denies(key, pod)
         {
             "exceeded quota: pods"

@@ -41,6 +41,8 @@ pub struct Setup {
     pub warm_load_seconds: Option<i64>,
     /// Time that containers take to exit.
     pub termination_seconds: u64,
+    /// Kills containers when their grace period ends, if that is before `termination_seconds`.
+    pub enforces_grace_periods: bool,
     /// First group index whose pods get a third-party scheduling gate.
     pub gated_from: Option<i64>,
     /// Limit on the number of pods.
@@ -91,6 +93,7 @@ impl Default for Setup {
             load_seconds: 0,
             warm_load_seconds: None,
             termination_seconds: 0,
+            enforces_grace_periods: false,
             gated_from: None,
             capacity: Capacity::Unlimited,
             node_capacity: None,

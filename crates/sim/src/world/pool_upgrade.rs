@@ -1,0 +1,122 @@
+//! A cloud provider that upgrades a node pool. It drains each old node, deletes it, and adds a
+//! successor with a new name.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use serde_json::Value;
+
+use super::World;
+use crate::actors::Write;
+use crate::actors::scheduler::pods_on;
+use crate::apiserver::{Cascade, Key, Kind, is_terminating};
+use crate::invariants::{Violation, WriteContext};
+
+/// The time after which a drain fails the upgrade. No real provider with a limit waits this long.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(2 * 3600);
+
+/// The work that an upgrade has yet to begin.
+#[derive(Clone, Debug, Default)]
+pub struct PoolUpgrade {
+    /// The nodes to drain, in order.
+    pub old_nodes: VecDeque<&'static str>,
+    /// The Nodes to add, one for each deleted node. If there are fewer, the last nodes get none.
+    pub successors: VecDeque<(Key, Value)>,
+    /// The most nodes that drain or boot at once.
+    pub at_once: usize,
+    /// Whether a node that has only terminating pods, or none, is drained before its turn.
+    pub takes_empty_nodes_first: bool,
+    /// The time from the deletion of a node until its successor accepts pods.
+    pub boot: Duration,
+}
+
+/// The state of an upgrade.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Progress {
+    remaining: PoolUpgrade,
+    /// The nodes that are being drained, each with the time at which its drain times out.
+    draining: BTreeMap<&'static str, Duration>,
+    /// The successors that boot, each with the time at which it is ready, the earliest first.
+    booting: VecDeque<(Duration, (Key, Value))>,
+}
+
+impl Progress {
+    pub fn start(&mut self, upgrade: PoolUpgrade) {
+        self.remaining = upgrade;
+    }
+
+    /// Returns the times at which successors are ready and drains time out.
+    pub fn deadlines(&self) -> impl Iterator<Item = Duration> {
+        let boots = self.booting.iter().map(|(ready, _)| ready);
+        boots.chain(self.draining.values()).copied()
+    }
+
+    fn nodes_in_progress(&self) -> usize {
+        self.draining.len() + self.booting.len()
+    }
+}
+
+impl World {
+    /// Returns whether the upgrade has replaced every node, or a drain has timed out.
+    pub fn has_pool_upgrade_ended(&self) -> bool {
+        let upgrade = &self.pool_upgrade;
+        let is_complete =
+            upgrade.remaining.old_nodes.is_empty() && upgrade.nodes_in_progress() == 0;
+        is_complete || upgrade.draining.values().any(|limit| *limit <= self.now)
+    }
+
+    /// Deletes the drained nodes, adds the successors that have booted, and starts further drains.
+    pub(super) fn sync_pool_upgrade(&mut self) -> Result<(), Violation> {
+        while self.delete_drained_node() || self.add_booted_node() || self.drain_next_node() {
+            self.check_commits(&WriteContext::default())?;
+        }
+        Ok(())
+    }
+
+    fn delete_drained_node(&mut self) -> bool {
+        let mut draining = self.pool_upgrade.draining.keys().copied();
+        let Some(node) = draining.find(|node| !self.unfinished_drains().contains(node)) else {
+            return false;
+        };
+        let key = Key::new(Kind::Node, "", node);
+        self.delete("cloud", &key, Cascade::Background, None);
+        let upgrade = &mut self.pool_upgrade;
+        upgrade.draining.remove(node);
+        if let Some(successor) = upgrade.remaining.successors.pop_front() {
+            let ready = self.now + upgrade.remaining.boot;
+            upgrade.booting.push_back((ready, successor));
+        }
+        true
+    }
+
+    fn add_booted_node(&mut self) -> bool {
+        let booting = &mut self.pool_upgrade.booting;
+        if booting.front().is_some_and(|(ready, _)| *ready <= self.now)
+            && let Some((_, (key, node))) = booting.pop_front()
+        {
+            self.write("cloud", Write::Create(key, node));
+            return true;
+        }
+        false
+    }
+
+    fn drain_next_node(&mut self) -> bool {
+        let remaining = &self.pool_upgrade.remaining;
+        if self.pool_upgrade.nodes_in_progress() >= remaining.at_once {
+            return false;
+        }
+        let goes_first = |node: &&str| {
+            remaining.takes_empty_nodes_first
+                && pods_on(&self.store, node).all(|(_, pod)| is_terminating(pod))
+        };
+        let next = remaining.old_nodes.iter().position(goes_first).unwrap_or(0);
+        let Some(node) = self.pool_upgrade.remaining.old_nodes.remove(next) else {
+            return false;
+        };
+        let timeout = self.now + DRAIN_TIMEOUT;
+        self.pool_upgrade.draining.insert(node, timeout);
+        self.start_drain(node);
+        self.end_drains();
+        true
+    }
+}
