@@ -160,7 +160,7 @@ async fn load(ctx: &TestContext, stages: &[Stage]) -> Result<()> {
     settle(ctx).await
 }
 
-/// Tries to evict the leaders on the old node of the sets in these stages, and checks the responses.
+/// Tries to evict the old leaders of the sets in these stages, and checks the responses.
 async fn evict(ctx: &TestContext, stages: &[Stage], expected_code: u16) -> Result<()> {
     let leaders = pods(ctx, |pod| {
         let is_on_old_node = pod.str_at("/spec/nodeName") == OLD_NODE;
