@@ -214,7 +214,14 @@ fn check_eviction_surge(snapshot: &LwsSnapshot, body: &Value) -> Result<(), Viol
         eviction_surge(body),
         i64::from(allowed_eviction_surge(snapshot)),
     );
-    if planned > allowed.max(stored_eviction_surge(snapshot)) {
+    let stored = stored_eviction_surge(snapshot);
+    // The surge group of an Ordinal set stays after the eviction, until the index has returned. The
+    // next eviction does not wait for that.
+    let limit = match snapshot.lws.spec.group_identity() {
+        GroupIdentity::Ordinal => allowed + stored,
+        GroupIdentity::Hash => allowed.max(stored),
+    };
+    if planned > limit {
         return Invariant::MaxSurge.fail(format!("{planned} surge groups, {allowed} allowed"));
     }
     Ok(())

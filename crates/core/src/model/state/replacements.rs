@@ -68,8 +68,10 @@ pub enum State {
     WaitingForTurn,
     /// The pods are being created, or the scheduler has yet to try them.
     Starting,
-    /// The cluster lacks nodes or quota.
+    /// The cluster lacks nodes.
     WaitingForNodes,
+    /// A ResourceQuota rejects a pod.
+    WaitingForQuota,
     /// The group is scheduled, but not available yet.
     Loading,
     /// The group is available.
@@ -77,6 +79,18 @@ pub enum State {
     /// There is no extra group, because the replacement does not serve in place of the index. The
     /// index starts like any group that a set lacks.
     Needed,
+}
+
+impl State {
+    /// Returns what the group lacks, "nodes" or "quota", for use in a message.
+    // Test: `refusal_says_that_the_surge_group_has_no_nodes`.
+    pub fn lacks(self) -> Option<&'static str> {
+        match self {
+            Self::WaitingForNodes => Some("nodes"),
+            Self::WaitingForQuota => Some("quota"),
+            _ => None,
+        }
+    }
 }
 
 /// The steps of a group's start that count as progress, in order.

@@ -359,7 +359,7 @@ fn await_replacement(
             leader.key().name
         );
         let entry = surge_evictions.eviction_of(leader);
-        match entry.and_then(|it| surge_evictions.surge_group_lacks(it)) {
+        match entry.and_then(|it| it.state.lacks()) {
             Some(capacity) => {
                 format!(
                     "{wait}; the surge group has no {capacity}, so add {capacity} for one group"

@@ -299,13 +299,6 @@ impl SurgeEvictions {
         ))
     }
 
-    /// Returns what the replacement of `entry` lacks, "quota" or "nodes", for use in a message.
-    // Test: `refusal_says_that_the_surge_group_has_no_nodes`.
-    pub(crate) fn surge_group_lacks(&self, entry: &Replacement) -> Option<&'static str> {
-        let capacity = if self.exceeds_quota { "quota" } else { "nodes" };
-        (entry.state == State::WaitingForNodes).then_some(capacity)
-    }
-
     /// Returns the delay until the next check, if a rollout must not begin yet because a group is
     /// being replaced. The rollout would remove the surge group. If a bad revision then took that
     /// group's nodes, the evicted group could not be scheduled again.
@@ -338,7 +331,10 @@ impl SurgeEvictions {
                 }),
                 Cause::Recreation => !matches!(
                     entry.state,
-                    State::WaitingForTurn | State::WaitingForNodes | State::Available
+                    State::WaitingForTurn
+                        | State::WaitingForNodes
+                        | State::WaitingForQuota
+                        | State::Available
                 ),
                 Cause::StuckPod | Cause::Rollout => false,
             }

@@ -165,7 +165,7 @@ fn describe(
 // Test: `drain_without_capacity_is_reported_with_its_cost`.
 fn describe_wait(set: &SurgeEvictions, entry: &Replacement) -> String {
     let (name, wait) = (&entry.group, set.wait.as_secs());
-    let Some(capacity) = set.surge_group_lacks(entry) else {
+    let Some(capacity) = entry.state.lacks() else {
         let detail = match entry.state {
             State::WaitingForRollout => ", which starts once the rollout has ended or is paused",
             State::WaitingForTurn => ", which starts once more urgent groups have their nodes",
@@ -238,7 +238,7 @@ fn describe_serving_surge_group(
         State::WaitingForTurn => {
             format!("group {name} waits to return until more urgent groups have their nodes")
         }
-        State::WaitingForNodes if set.exceeds_quota => {
+        State::WaitingForQuota => {
             format!("group {name} has no quota. Add quota")
         }
         State::WaitingForNodes => format!("group {name} {NO_NODES}"),

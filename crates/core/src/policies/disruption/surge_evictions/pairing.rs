@@ -299,10 +299,19 @@ impl Pairing<'_> {
         let set = self.set;
         // If the policy allows no unavailable group, only a surge group can end the drain.
         let is_waiting = set.depends_on_surge_group || entry.wait_end(set.wait) > self.now;
+        let has_returning_index = self
+            .pairs
+            .first()
+            .is_some_and(|it| it.entry.cause != Cause::Eviction);
         if self.rollout.phase == RolloutPhase::Pending {
             Some(State::WaitingForRollout)
         } else if !is_waiting || group.has_drain_ended || set.lacks_nodes || set.desired == 0 {
             Some(State::WaitingForNodes)
+        } else if entry.state == State::WaitingForQuota && has_returning_index {
+            // The surge group and the index could each get a part of the quota. So let the index
+            // return, and then take over the surge group that stands in for it.
+            // Test: `two_drains_share_the_quota_for_one_surge_group`.
+            Some(State::WaitingForQuota)
         } else {
             (started >= self.limit()).then_some(State::WaitingForTurn)
         }

@@ -89,7 +89,7 @@ impl SurgeEvictions {
     ) -> State {
         let Some(extra) = extra else {
             return if self.exceeds_quota {
-                State::WaitingForNodes
+                State::WaitingForQuota
             } else {
                 State::Starting
             };
@@ -98,10 +98,10 @@ impl SurgeEvictions {
             _ if self.can_replace(extra, entry, now) => State::Available,
             Placement::Placed | Placement::AwaitingLeader => State::Loading,
             Placement::Ended | Placement::Gated | Placement::Scheduling => State::Starting,
-            Placement::Queued
-            | Placement::Preempting
-            | Placement::OverQuota
-            | Placement::Unschedulable => State::WaitingForNodes,
+            Placement::OverQuota => State::WaitingForQuota,
+            Placement::Queued | Placement::Preempting | Placement::Unschedulable => {
+                State::WaitingForNodes
+            }
         }
     }
 

@@ -196,7 +196,11 @@ impl Queue {
                         || self.goes_before(other, entry, now)
                 }
                 State::WaitingForNodes => other.occupied > 0 && self.goes_before(other, entry, now),
-                State::WaitingForRollout | State::Loading | State::Available | State::Needed => {
+                State::WaitingForRollout
+                | State::WaitingForQuota
+                | State::Loading
+                | State::Available
+                | State::Needed => {
                     return false;
                 }
             };
