@@ -37,12 +37,18 @@ pub fn four_models() -> Vec<Model> {
     ]
 }
 
-/// Returns 2 to 6 models whose groups have 1 to 4 pods.
+/// Returns 2 to 6 models whose groups have 1 to 4 pods. They have at most 18 pods together, because
+/// larger fleets are slow to simulate.
 pub fn random_models(rng: &mut Rng) -> Vec<Model> {
     let namespaces = &["a", "b", "c", "d", "e", "f"][..rng.i64(2..=6) as usize];
     let shapes: [&[i64]; 5] = [&[1], &[1], &[1], &[2], &[1, 1]];
-    let model = |namespace| Model::new(namespace, rng.choose(&shapes), rng.i64(1..=4));
-    namespaces.iter().copied().map(model).collect()
+    loop {
+        let model = |namespace| Model::new(namespace, rng.choose(&shapes), rng.i64(1..=4));
+        let models = Vec::from_iter(namespaces.iter().copied().map(model));
+        if models.iter().map(Model::pods).sum::<usize>() <= 18 {
+            return models;
+        }
+    }
 }
 
 impl Model {

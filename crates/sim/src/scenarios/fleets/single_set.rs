@@ -161,15 +161,20 @@ fn template_was_rejected(world: &World) -> Result<(), String> {
 }
 
 /// Rolls out one prefill group and three decode groups, with spare nodes for two groups. Once two
-/// new decode groups serve, a node of the new prefill group is lost.
+/// new decode groups serve, a node of the new prefill group is lost. The seed selects the identity,
+/// the lost pod and the size of the groups.
 fn lost_node_in_a_rollout(seed: u64) -> Case {
-    let size = 1 + seed as usize / 2 % 2;
+    let size = SIZE - seed as usize / 4 % 2;
     let model = Model {
         is_hash: seed % 2 == 1,
         ..Model::new("a", &[1, 3], size as i64)
     };
     let nodes = model.pods() + 2 * size;
-    let is_new_prefill = |pod: &Value| is_new(pod, ROLES[0]);
+    let is_new_prefill: fn(&Value) -> bool = if size == 1 || seed % 4 < 2 {
+        |pod| is_new(pod, ROLES[0]) && is_leader(pod)
+    } else {
+        |pod| is_new(pod, ROLES[0]) && !is_leader(pod)
+    };
     let two_new_decode_groups_serve = |world: &World| {
         let leaders = leaders_of_serving_groups(objects(world, Kind::Pod));
         leaders.iter().filter(|pod| is_new(pod, ROLES[1])).count() >= 2
@@ -182,7 +187,10 @@ fn lost_node_in_a_rollout(seed: u64) -> Case {
         .then([OnNodeOf(pool::names(0..nodes), is_new_prefill, |node| {
             LoseNode(node, FOREVER)
         })])
-        .then([Wait(REST_SECONDS)]);
+        .check(|world: &World| {
+            let is_lost = commits(world, Kind::Node).any(|it| it.by == "node-controller");
+            ensure(is_lost, "no node was lost")
+        });
     without_downtime(case, "lost_node_in_a_rollout_of_roles", model, seed)
 }
 
