@@ -233,7 +233,10 @@ impl Store {
         let posted = object.clone();
         let instance = self.instances.entry(key.clone()).or_default();
         *instance += 1;
-        let uid = format!("uid-{}-{}-{instance}", key.kind.name(), key.name);
+        let mut uid = format!("uid-{}-{}-{instance}", key.kind.name(), key.name);
+        if !["", "default"].contains(&&*key.namespace) {
+            uid.push_str(&format!("-in-{}", key.namespace));
+        }
         let meta = metadata(&mut object);
         meta.insert("namespace".into(), json!(key.namespace));
         meta.insert("name".into(), json!(key.name));

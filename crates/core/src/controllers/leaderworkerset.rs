@@ -23,7 +23,7 @@
 mod children;
 pub(crate) mod context;
 mod events;
-mod eviction_surge;
+pub(crate) mod eviction_surge;
 pub(crate) mod hash;
 pub(crate) mod leader_workload;
 pub mod limits;

@@ -7,8 +7,8 @@ use lws_core::model::ObjectKey;
 use serde_json::Value;
 
 use super::{Action, World, wall_time};
-use crate::actors::{Write, label, uid};
-use crate::apiserver::{Change, Commit, Key, Kind, is_terminating};
+use crate::actors::{Write, annotation, label, uid};
+use crate::apiserver::{Change, Commit, Key, Kind, is_terminating, str_at};
 use crate::invariants::objects::{controller_uid, lws_of};
 use crate::invariants::{
     Invariant, Violation, WriteContext, check_commit, check_converged, check_deletions,
@@ -239,8 +239,12 @@ impl World {
                     Change::Deleted => "-",
                 };
                 let reason = self.reasons.get(&c.version).map_or("", String::as_str);
+                let detail = match str_at(&c.object, "/spec/nodeName") {
+                    Some(node) => node,
+                    None => annotation(&c.object, lws_api::names::annotation::REPLACEMENTS),
+                };
                 format!(
-                    "{:>6} {:>10.3}s {symbol} {:<24} {:<40} {} {reason}\n",
+                    "{:>6} {:>10.3}s {symbol} {:<24} {:<40} {} {reason} {detail}\n",
                     c.version,
                     c.at.duration_since(wall_time(Duration::ZERO)).as_secs_f64(),
                     c.by,

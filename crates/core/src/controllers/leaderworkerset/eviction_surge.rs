@@ -109,7 +109,7 @@ pub(super) fn for_hash(set: &SurgeEvictions, slots: u32, now: Timestamp) -> Hash
 /// The group has no requests to finish, and a drain may be waiting for its nodes. So its pods get
 /// the short grace period of a crashed group.
 // Test: `extra_group_is_deleted_with_a_short_grace_period`.
-pub(super) fn release(lws: &Lws, group: &Members) -> Vec<Step> {
+pub(crate) fn release(lws: &Lws, group: &Members) -> Vec<Step> {
     let policy = lws.spec.failure_policy.clone().unwrap_or_default();
     let seconds = policy.crash_grace_period_seconds().map(i32::unsigned_abs);
     let shortened = |pod: &Pod| seconds.filter(|it| *it < pod.grace_period_seconds);

@@ -64,7 +64,7 @@ pub enum Cause {
 pub enum State {
     /// The set adds no group until its rollout has ended.
     WaitingForRollout,
-    /// A more urgent group must get its nodes first.
+    /// A more urgent group must get its nodes first, or is using the spare nodes.
     WaitingForTurn,
     /// The pods are being created, or the scheduler has yet to try them.
     Starting,
@@ -79,6 +79,8 @@ pub enum State {
     /// There is no extra group, because the replacement does not serve in place of the index. The
     /// index starts like any group that a set lacks.
     Needed,
+    /// There is no extra group, because the drained node was uncordoned.
+    Canceled,
 }
 
 impl State {
@@ -93,11 +95,13 @@ impl State {
     }
 }
 
-/// The steps of a group's start that count as progress, in order.
+/// The steps of a group's start, in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Milestone {
     /// The group was requested.
     Requested,
+    /// The group got some of its nodes. That is no progress, but it can now be evicted.
+    PartiallyScheduled,
     /// The group got its nodes.
     Scheduled,
     /// The group became available.

@@ -265,6 +265,14 @@ impl SurgeEvictions {
             return Some(SurgeEvictionStage::Unmarked);
         }
         let end = match self.eviction_of(leader) {
+            // A new request after a canceled drain gets a whole wait.
+            // Test: `request_after_a_canceled_drain_waits_again`.
+            Some(entry) if entry.state == State::Canceled => {
+                if group.marked_at <= Some(entry.progress_time) {
+                    return Some(SurgeEvictionStage::Unmarked);
+                }
+                after(group.marked_at?, self.wait)
+            }
             Some(entry) => {
                 let replacement = entry.replacement.as_deref().and_then(|it| self.group(it));
                 if replacement.is_some_and(|it| self.can_replace(it, entry, now)) {

@@ -140,7 +140,7 @@ fn describe(
     now: Timestamp,
 ) -> Option<(&'static str, String)> {
     let (name, group) = (&entry.group, set.group(&entry.group)?);
-    if group.leader.meta.is_terminating() || (group.has_drain_ended && set.eviction_surge == 0) {
+    if group.leader.meta.is_terminating() || entry.state == State::Canceled {
         return None;
     }
     Some(if entry.state == State::Available {

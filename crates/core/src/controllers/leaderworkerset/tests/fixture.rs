@@ -63,6 +63,7 @@ pub(crate) fn without_children(lws: Lws) -> LwsSnapshot {
         retention: None,
         pdbs: None,
         surge_evictions: Default::default(),
+        queue: Default::default(),
         orphans: Default::default(),
         leaders: Vec::new(),
         availability: Default::default(),

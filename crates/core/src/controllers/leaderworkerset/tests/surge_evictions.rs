@@ -1,38 +1,58 @@
 //! The surge groups and the status of a set with `waitForReplacementSeconds`. See [`cluster`] for
 //! the notation of groups.
 
+use jiff::Timestamp;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{annotation, ds_label, label};
 use serde_json::json;
 
 use super::fixture::{Reconciled, as_stored, change_leader_sts, key_of, reconcile, running};
-use crate::controllers::leaderworkerset::eviction_surge::{for_hash, for_ordinal};
-use crate::controllers::leaderworkerset::limits::RolloutLimits;
+use crate::cache::Cache;
+use crate::controllers::leaderworkerset::eviction_surge::{for_hash, ordinal_replicas};
 use crate::controllers::leaderworkerset::{LwsSnapshot, observe};
 use crate::model::Lws;
 use crate::model::numbers::unsigned;
+use crate::model::state::replacements::{self, Cause, Replacement, State};
 use crate::plan::Reason;
 use crate::policies::capacity::Shortages;
 use crate::policies::disruption::surge_evictions::SurgeEvictions;
 use crate::policies::disruption::surge_evictions::tests::{
-    cluster, reporting, with_surge_eviction,
+    cluster, decided, recorded, store, with_surge_eviction,
 };
 use crate::resources::leader_deployment::{DeploymentParameters, leader_deployment};
 use crate::resources::leader_template::LeaderTemplate;
 use crate::status::conditions::{AVAILABLE, SURGE_EVICTION, UPDATE_IN_PROGRESS, find_true};
-use crate::testing::{Builder, CacheExt, NOW, at, demo, leader, lws, node, secs, step_reasons};
+use crate::testing::{
+    Builder, CacheExt, NOW, at, demo, leader, leader_sts, lws, node, secs, step_reasons,
+};
 
-fn observed(
-    set: Builder<Lws>,
-    eviction_surge: u32,
-    groups: &str,
-) -> (SurgeEvictions, RolloutLimits) {
+/// Returns how many replicas are added to the leader workload of a set without a rollout.
+fn added_at(set: &Lws, cache: &Cache, now: Timestamp) -> u32 {
+    let (observed, next) = (
+        SurgeEvictions::observe(set, cache),
+        decided(set, cache, now),
+    );
+    match set.spec.group_identity() {
+        GroupIdentity::Ordinal => {
+            ordinal_replicas(&observed, &next).saturating_sub(observed.desired)
+        }
+        GroupIdentity::Hash => for_hash(&observed, next.surge_groups, now).replicas,
+    }
+}
+
+fn added(set: Builder<Lws>, eviction_surge: u32, groups: &str) -> u32 {
     let set = set.build();
-    let surge_evictions = SurgeEvictions::observe(&set, &cluster(&set, eviction_surge, groups));
-    (
-        surge_evictions,
-        RolloutLimits::from_spec(&set.spec).unwrap(),
-    )
+    added_at(&set, &cluster(&set, eviction_surge, groups), NOW)
+}
+
+/// Returns the added replicas of a Hash set, how many may start, and the leaders to delete.
+fn hash_surge(set: Builder<Lws>, eviction_surge: u32, groups: &str) -> (u32, u32, String) {
+    let set = set.hash_identity().build();
+    let cache = cluster(&set, eviction_surge, groups);
+    let observed = SurgeEvictions::observe(&set, &cache);
+    let next = for_hash(&observed, decided(&set, &cache, NOW).surge_groups, NOW);
+    let unneeded = next.unneeded.iter().map(|pod| &*pod.key().name);
+    (next.replicas, next.slots, unneeded.collect())
 }
 
 fn reconciled(set: Builder<Lws>, eviction_surge: u32, groups: &str) -> Reconciled {
@@ -60,31 +80,17 @@ fn surge_eviction(set: Builder<Lws>, eviction_surge: u32, groups: &str) -> LwsSn
 }
 
 #[test]
-fn each_eviction_request_gets_a_surge_group_within_max_surge_and_none_during_a_rollout() {
+fn each_eviction_request_gets_a_surge_group_within_max_surge() {
     for (set, groups, expected) in [
         (with_surge_eviction(2), "ready ready", 0),
         (with_surge_eviction(2), "ready@0 ready@0", 1),
         (with_surge_eviction(2).max_surge(2), "ready@0 ready", 1),
         (with_surge_eviction(2).max_surge(2), "ready@0 ready@0", 2),
         (with_surge_eviction(0), "ready@0", 0),
-        (
-            with_surge_eviction(1).patch(reporting(UPDATE_IN_PROGRESS)),
-            "ready@0",
-            0,
-        ),
     ] {
-        let (surge_evictions, limits) = observed(set.clone(), 0, groups);
-        assert_eq!(
-            for_ordinal(&surge_evictions, limits, NOW),
-            expected,
-            "{groups}"
-        );
-        let (surge_evictions, limits) = observed(set.hash_identity(), 0, groups);
-        assert_eq!(
-            for_hash(&surge_evictions, limits, NOW).replicas,
-            expected,
-            "{groups}"
-        );
+        for set in [set.clone(), set.hash_identity()] {
+            assert_eq!(added(set, 0, groups), expected, "{groups}");
+        }
     }
 }
 
@@ -114,18 +120,9 @@ fn unscheduled_surge_group_is_requested_only_while_its_eviction_waits_and_others
         (closed(), "ready@-100 ready pending", 1),
         (closed(), "ready@-100 pending pending", 0),
     ] {
-        let (surge_evictions, limits) = observed(set.clone(), 1, groups);
-        assert_eq!(
-            for_ordinal(&surge_evictions, limits, NOW),
-            expected,
-            "{groups}"
-        );
-        let (surge_evictions, limits) = observed(set.hash_identity(), 1, groups);
-        assert_eq!(
-            for_hash(&surge_evictions, limits, NOW).replicas,
-            expected,
-            "{groups}"
-        );
+        for set in [set.clone(), set.hash_identity()] {
+            assert_eq!(added(set.clone(), 1, groups), expected, "{groups} {set:?}");
+        }
     }
 }
 
@@ -140,13 +137,7 @@ fn surge_group_leaves_the_capacity_to_another_role_that_uses_the_same_nodes() {
         let set = child(with_surge_eviction(1)).build();
         let mut cache = cluster(&set, 0, "ready@0");
         cache.put(child(lws("peer").replicas(replicas).spec(spec)));
-        let limits = RolloutLimits::from_spec(&set.spec).unwrap();
-        let surge_evictions = SurgeEvictions::observe(&set, &cache);
-        assert_eq!(
-            for_ordinal(&surge_evictions, limits, NOW),
-            expected,
-            "{replicas}"
-        );
+        assert_eq!(added_at(&set, &cache, NOW), expected, "{replicas}");
     }
 }
 
@@ -165,77 +156,105 @@ fn hash_replicas_stay_until_the_evicted_leader_is_gone() {
         (1, 1, "ready@-200 ready", (0, 0, "demo-1")),
         (1, 0, "ready ready", (0, 0, "")),
     ] {
-        let (surge_evictions, limits) = observed(
-            with_surge_eviction(desired).hash_identity(),
-            eviction_surge,
-            groups,
-        );
-        let next = for_hash(&surge_evictions, limits, NOW);
-        let unneeded: String = next.unneeded.iter().map(|pod| &*pod.key().name).collect();
-        let actual = (next.replicas, next.slots, unneeded.as_str());
+        let (replicas, slots, unneeded) =
+            hash_surge(with_surge_eviction(desired), eviction_surge, groups);
+        let actual = (replicas, slots, unneeded.as_str());
         assert_eq!(actual, expected, "{desired}+{eviction_surge}: {groups}");
     }
 }
 
 #[test]
 fn group_on_a_cordoned_node_is_removed_instead_of_its_available_surge_group() {
-    for (groups, is_cordoned, expected) in [
-        ("ready@-200 ready", true, "demo-0"),
-        ("ready@-200 ready", false, "demo-1"),
-        ("ready@-200 loading", true, "demo-1"),
-        ("ready@-199 ready", true, ""),
+    for (groups, expected) in [
+        ("drained@-200 ready", "demo-0"),
+        ("ready@-200 ready", "demo-1"),
+        ("drained@-200 loading", "demo-1"),
+        ("drained@-199 ready", ""),
     ] {
-        let set = with_surge_eviction(1).hash_identity().build();
-        let mut cache = cluster(&set, 1, groups);
-        cache.put(node("n").spec(json!({"unschedulable": is_cordoned})));
-        let (surge_evictions, limits) = (
-            SurgeEvictions::observe(&set, &cache),
-            RolloutLimits::from_spec(&set.spec),
-        );
-        let unneeded = for_hash(&surge_evictions, limits.unwrap(), NOW).unneeded;
-        let names: String = unneeded.iter().map(|pod| &*pod.key().name).collect();
-        assert_eq!(names, expected, "{groups} {is_cordoned}");
+        let (_, _, unneeded) = hash_surge(with_surge_eviction(1), 1, groups);
+        assert_eq!(unneeded, expected, "{groups}");
     }
 }
 
 #[test]
-fn scheduled_ordinal_surge_group_stays_until_the_evicted_index_is_available_or_late() {
-    for (desired, eviction_surge, groups, expected) in [
-        (1, 1, "evicted@0 ready", 1),
-        (1, 1, "gated ready", 1),
-        (1, 1, "pending unready", 1),
-        (1, 1, "just-unschedulable ready", 1),
-        (1, 1, "unschedulable ready", 1),
-        (1, 1, "unschedulable busy", 1),
-        (1, 1, "just-unschedulable loading", 1),
-        (1, 1, "unschedulable loading", 0),
-        (1, 1, "loading ready", 1),
+fn ordinal_surge_group_stays_while_it_serves_or_the_index_may_still_start() {
+    // The columns give the added replicas now, and after a whole wait without progress.
+    for (desired, eviction_surge, groups, now, later) in [
+        (1, 1, "evicted@0 ready", 1, 1),
+        (1, 1, "gated ready", 1, 1),
+        (1, 1, "pending unready", 1, 0),
+        (1, 1, "unschedulable ready", 1, 1),
+        (1, 1, "unschedulable busy", 1, 1),
+        (1, 1, "unschedulable loading", 1, 0),
+        (1, 1, "loading ready", 1, 1),
         // A recreated index that is scheduled does not need the nodes of the surge group.
-        (1, 1, "loading-long ready", 1),
-        // A group that is older than the surge group must become ready within
-        // `waitForReplacementSeconds` of being scheduled.
-        (1, 1, "placed-late ready", 1),
-        (1, 1, "unready ready", 1),
-        (1, 1, "unready loading", 0),
-        (1, 1, "exhausted ready", 1),
-        (1, 1, "exhausted loading", 0),
-        (1, 1, "just-ready ready", 1),
-        (1, 1, "evicted@-100 pending", 0),
-        (1, 1, "ready ready", 0),
-        (1, 1, "ready ready@0", 0),
-        (1, 1, "ready@-200 ready", 0),
+        (1, 1, "loading loading", 1, 1),
+        (1, 1, "unready ready", 1, 1),
+        (1, 1, "exhausted ready", 1, 1),
+        (1, 1, "exhausted loading", 1, 0),
+        (1, 1, "just-ready ready", 1, 0),
+        (1, 1, "evicted@-100 pending", 0, 0),
+        (1, 1, "ready ready", 0, 0),
+        (1, 1, "ready@-200 ready", 0, 0),
         // A scale-down removes the last group.
-        (1, 0, "unready ready", 0),
-        (0, 1, "ready", 0),
-        (2, 2, "loading ready ready ready", 1),
-        (2, 2, "loading ready unready ready", 2),
-        (2, 2, "loading ready@0 ready ready", 2),
+        (1, 0, "unready ready", 0, 0),
+        (0, 1, "ready", 0, 0),
+        // After a scale-down, the lowest index that serves stands in.
+        (1, 2, "gated ready ready", 1, 1),
+        (2, 2, "loading ready ready ready", 1, 1),
+        (2, 2, "loading ready unready ready", 2, 2),
+        (2, 2, "loading ready@0 ready ready", 2, 2),
+        // The next eviction does not wait for the index.
+        (2, 1, "gated ready@0 ready", 2, 1),
     ] {
-        let set = with_surge_eviction(desired).spec(json!({"minReadySeconds": 10}));
-        let (surge_evictions, limits) = observed(set, eviction_surge, groups);
-        let actual = for_ordinal(&surge_evictions, limits, NOW);
-        assert_eq!(actual, expected, "{desired}+{eviction_surge}: {groups}");
+        let set = with_surge_eviction(desired)
+            .spec(json!({"minReadySeconds": 10}))
+            .build();
+        let mut cache = cluster(&set, eviction_surge, groups);
+        let mut entries = decided(&set, &cache, NOW).entries;
+        entries.sort_by_key(|it| it.cause == Cause::Eviction);
+        store(&mut cache, &set, eviction_surge, &entries);
+        let actual = [NOW, at(100)].map(|time| added_at(&set, &cache, time));
+        assert_eq!(actual, [now, later], "{desired}+{eviction_surge}: {groups}");
     }
+}
+
+#[test]
+fn serving_surge_group_outlasts_the_removal_of_the_policy() {
+    let set = || demo().size(1).replicas(1);
+    assert_eq!(added(set(), 1, "gated ready"), 1);
+    assert_eq!(added(set(), 1, "ready@0 ready"), 0);
+    let set = set().build();
+    assert_eq!(
+        decided(&set, &recorded(&set, 1, "gated ready"), NOW).gated,
+        [].into()
+    );
+}
+
+#[test]
+fn index_on_a_cordoned_node_does_not_replace_its_surge_group() {
+    let set = with_surge_eviction(1).build();
+    for (groups, expected) in [
+        ("drained ready", 1),
+        ("ready ready", 0),
+        ("drained drained", 0),
+    ] {
+        let mut cache = cluster(&set, 1, groups);
+        let entry = Replacement::new("demo-0", Cause::Recreation, at(-50));
+        store(&mut cache, &set, 1, &[entry]);
+        assert_eq!(added_at(&set, &cache, NOW), expected, "{groups}");
+    }
+}
+
+#[test]
+fn canceled_drain_leaves_its_surge_group_to_another_eviction() {
+    let set = with_surge_eviction(2).build();
+    let mut cache = cluster(&set, 1, "ready@-50 drained@0 ready");
+    let mark = format!("{},drain", at(-50));
+    let canceled = leader("demo", 0).size(1).on_node("n").ready_since(at(-600));
+    cache.put(canceled.annotation(annotation::EVICTION_REQUESTED, mark));
+    let first = decided(&set, &cache, NOW).entries.remove(0);
+    assert_eq!((&*first.group, first.state), ("demo-1", State::Available));
 }
 
 #[test]
@@ -274,12 +293,7 @@ fn index_that_cannot_return_gets_a_surge_group() {
             cache.put(node(name).status(json!({"conditions": [ready]})));
         }
         cache.put(pod);
-        let limits = RolloutLimits::from_spec(&set.spec).unwrap();
-        assert_eq!(
-            for_ordinal(&SurgeEvictions::observe(&set, &cache), limits, at(second)),
-            expected,
-            "{case}"
-        );
+        assert_eq!(added_at(&set, &cache, at(second)), expected, "{case}");
     }
 }
 
@@ -302,16 +316,16 @@ fn workload_records_its_surge_group_and_is_reconciled_when_the_wait_ends() {
             "1",
             "{kind}"
         );
+        let entries = replacements::parse(annotations[annotation::REPLACEMENTS].as_str().unwrap());
+        assert_eq!((&*entries[0].group, entries[0].since), ("demo-0", at(-99)));
         assert_eq!(result.plan.plan.requeue_after, Some(secs(1)), "{kind}");
     }
 }
 
 #[test]
-fn set_is_reconciled_when_an_eviction_request_expires_or_an_index_becomes_late() {
-    for groups in ["ready@-199 ready", "just-unschedulable ready"] {
-        let result = reconciled(with_surge_eviction(1), 1, groups);
-        assert_eq!(result.plan.plan.requeue_after, Some(secs(1)), "{groups}");
-    }
+fn set_is_reconciled_when_an_eviction_request_expires() {
+    let result = reconciled(with_surge_eviction(1), 1, "ready@-199 ready");
+    assert_eq!(result.plan.plan.requeue_after, Some(secs(1)));
 }
 
 #[test]
@@ -325,14 +339,12 @@ fn ordinal_surge_group_stays_while_the_pod_cache_lacks_it() {
 #[test]
 fn surge_group_completes_a_rollout_whose_last_group_lacks_capacity() {
     let one = || with_surge_eviction(1).max_surge(1).max_unavailable(0);
-    let reported = || one().patch(reporting(SURGE_EVICTION));
     let without_wait = demo().size(1).replicas(1).max_surge(1).max_unavailable(0);
     let child = one().controlled_by("DisaggregatedSet", "roles", "roles-uid");
     for (set, groups, is_complete) in [
         (one(), "unschedulable ready", true),
         (one(), "loading ready", false),
-        (reported(), "loading ready", true),
-        (reported(), "unschedulable loading", false),
+        (one(), "unschedulable loading", false),
         (without_wait, "unschedulable ready", false),
         (child, "unschedulable ready", false),
         // The limits remove the surge group, so that the other group gets its nodes.
@@ -341,6 +353,9 @@ fn surge_group_completes_a_rollout_whose_last_group_lacks_capacity() {
         let set = set.spec(json!({"progressDeadlineSeconds": 60}));
         let mut snapshot = surge_eviction(set, 0, groups);
         change_leader_sts(&mut snapshot, |sts| sts.replicas = 2);
+        let mut cache = cluster(&snapshot.lws, 0, groups);
+        cache.put(leader_sts("demo").replicas(2));
+        snapshot.surge_evictions = SurgeEvictions::observe(&snapshot.lws, &cache);
         let result = reconcile(&snapshot);
         let available = result.condition(AVAILABLE).unwrap_or_default();
         assert_eq!(available.starts_with("True"), is_complete, "{groups}");

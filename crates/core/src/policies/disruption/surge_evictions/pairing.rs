@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use jiff::Timestamp;
 use lws_api::leaderworkerset::GroupIdentity;
 
+use super::queue::after;
 use super::{ObservedGroup, SurgeEvictions};
 use crate::model::clock;
 use crate::model::numbers::count;
@@ -226,9 +227,10 @@ impl Pairing<'_> {
         if index.is_some_and(|it| it.is_available(self.now)) {
             return surge_group.is_available(self.now) && !surge_group.is_cordoned;
         }
-        // A surge group that does not serve may occupy the nodes that the index needs. So it is
+        // A surge group that does not serve may occupy the nodes that the index lacks. So it is
         // removed once neither has served for a whole wait.
-        let is_late = entry.state == State::Needed && entry.wait_end(self.set.wait) <= self.now;
+        let is_late =
+            entry.state != State::WaitingForTurn && after(entry.since, self.set.wait) <= self.now;
         surge_group.may_serve(self.now)
             || (surge_group.is_placed && (!is_late || index.is_some_and(|it| it.is_placed)))
     }
@@ -298,14 +300,18 @@ impl Pairing<'_> {
     fn obstacle(&self, group: &ObservedGroup, entry: &Replacement, started: u32) -> Option<State> {
         let set = self.set;
         // If the policy allows no unavailable group, only a surge group can end the drain.
-        let is_waiting = set.depends_on_surge_group || entry.wait_end(set.wait) > self.now;
+        let is_waiting = set.depends_on_surge_group
+            || entry.state == State::Canceled
+            || entry.wait_end(set.wait) > self.now;
         let has_returning_index = self
             .pairs
             .first()
             .is_some_and(|it| it.entry.cause != Cause::Eviction);
-        if self.rollout.phase == RolloutPhase::Pending {
+        if group.has_drain_ended {
+            Some(State::Canceled)
+        } else if self.rollout.phase == RolloutPhase::Pending {
             Some(State::WaitingForRollout)
-        } else if !is_waiting || group.has_drain_ended || set.lacks_nodes || set.desired == 0 {
+        } else if !is_waiting || set.lacks_nodes || set.desired == 0 {
             Some(State::WaitingForNodes)
         } else if entry.state == State::WaitingForQuota && has_returning_index {
             // The surge group and the index could each get a part of the quota. So let the index

@@ -42,7 +42,7 @@ impl SurgeEvictions {
             next.surge_groups += u32::from(is_eviction && refused.is_none());
             entry.state = match refused {
                 Some(state) => state,
-                None if is_eviction || self.is_stood_in_for(&entry, now) => State::Starting,
+                None if is_eviction || self.has_stand_in(&entry, now) => State::Starting,
                 None => State::Needed,
             };
             let extra = entry.extra_group().and_then(|name| self.group(name));
@@ -57,10 +57,16 @@ impl SurgeEvictions {
                         next.gated.insert(extra.name().to_owned(), entry.state);
                     }
                 } else if may_release(&entry, extra) {
-                    next.releases.extend(release(&mut entry, extra, queue, now));
+                    next.releases
+                        .extend(release(&mut entry, extra, self.wait, queue, now));
                     timers.extend(changed_at(&extra.members).map(settled));
                 }
-                entry.fits |= is_eviction && extra.is_unschedulable && queue.fits(&entry);
+                if extra.is_unschedulable && entry.empty_nodes.is_none() {
+                    entry.fits |= queue.fits(&entry);
+                    if is_eviction && queue.is_behind_a_load(&entry, now) {
+                        entry.state = State::WaitingForTurn;
+                    }
+                }
             }
             self.record_progress(&mut entry, previous, extra, queue, now);
             timers.push(entry.wait_end(self.wait));
@@ -70,11 +76,12 @@ impl SurgeEvictions {
         next
     }
 
-    /// Returns whether the surge group of an absent index does all that the index would do.
+    /// Returns whether the surge group of an absent index does all that the index would do, or is
+    /// loading in order to do so.
     // Test: `index_starts_at_once_unless_its_surge_group_can_stand_in`.
-    fn is_stood_in_for(&self, entry: &Replacement, now: Timestamp) -> bool {
+    fn has_stand_in(&self, entry: &Replacement, now: Timestamp) -> bool {
         let surge_group = entry.replacement.as_deref().and_then(|it| self.group(it));
-        surge_group.is_some_and(|it| it.may_serve(now) && !self.is_marked(it, now))
+        surge_group.is_some_and(|it| it.is_placed && !self.is_marked(it, now))
             && !self
                 .group(&entry.group)
                 .is_some_and(|it| it.has_own_service)
@@ -144,33 +151,50 @@ impl SurgeEvictions {
         queue: &Queue,
         now: Timestamp,
     ) {
-        let is_drained = extra.is_some_and(|it| it.is_cordoned);
+        // A Hash entry may already name the successor of a replacement that was evicted.
+        let recorded = self.entry(&entry.group).and_then(Replacement::extra_group);
+        let mut groups = extra
+            .into_iter()
+            .chain(recorded.and_then(|it| self.group(it)));
+        let is_drained = groups.any(|it| it.is_cordoned);
         let reached = match entry.state {
             State::Available => Milestone::Available,
-            State::Loading if !is_drained => Milestone::Scheduled,
+            _ if is_drained => Milestone::Requested,
+            State::Loading => Milestone::Scheduled,
+            _ if extra.is_some_and(|it| it.is_partially_scheduled) => Milestone::PartiallyScheduled,
             _ => Milestone::Requested,
         };
-        // A replacement that is evicted while it loads has to start again, through no fault of its
-        // own.
+        // A replacement that is evicted before it serves has to start again, through no fault of
+        // its own.
         let is_evicted = is_drained && reached < entry.reached;
-        if is_evicted || reached > entry.reached {
-            (entry.reached, entry.progress_time) = (reached, now);
-        }
-        let has_got_turn = matches!(previous, State::WaitingForTurn | State::WaitingForRollout)
-            && entry.state == State::Starting
-            && entry.reached == Milestone::Requested;
-        if has_got_turn || (entry.state == State::Needed && previous != State::Needed) {
+        let has_advanced = reached > entry.reached && reached >= Milestone::Scheduled;
+        entry.reached = if is_evicted {
+            reached
+        } else {
+            reached.max(entry.reached)
+        };
+        let is_scheduled = entry.reached >= Milestone::Scheduled;
+        let has_got_turn = match (previous, entry.state) {
+            (State::WaitingForTurn | State::WaitingForRollout, State::Starting) => !is_scheduled,
+            (State::WaitingForTurn, State::WaitingForNodes) => {
+                !is_scheduled && extra.is_some_and(|it| it.is_unschedulable)
+            }
+            // The drain was canceled, or has begun again.
+            (previous, state) => (previous == State::Canceled) != (state == State::Canceled),
+        };
+        if is_evicted || has_advanced || has_got_turn {
             entry.progress_time = now;
         }
-        if entry.cause != Cause::Eviction || entry.reached > Milestone::Requested {
-            return;
-        }
-        // The rollout of a large set can take hours, so only its first steps count.
-        let of_others = match entry.state {
-            State::WaitingForRollout => self
+        let of_others = match (entry.cause, entry.state) {
+            // The rollout of a large set can take hours, so only its first steps count.
+            (Cause::Eviction, State::WaitingForRollout) => self
                 .last_rollout_step
                 .filter(|it| *it < after(entry.since, self.wait.saturating_mul(2))),
-            _ => queue.last_progress(entry),
+            (Cause::Eviction, State::Canceled) => None,
+            (Cause::Eviction, _) if !is_scheduled => queue.last_progress(entry),
+            (Cause::Eviction, _) => None,
+            (_, State::WaitingForTurn) => queue.last_progress(entry),
+            _ => None,
         };
         if let Some(time) = of_others.filter(|it| *it <= now) {
             entry.progress_time = entry.progress_time.max(time);
@@ -194,6 +218,7 @@ fn may_release(entry: &Replacement, extra: &ObservedGroup) -> bool {
 fn release(
     entry: &mut Replacement,
     extra: &ObservedGroup,
+    wait: SignedDuration,
     queue: &Queue,
     now: Timestamp,
 ) -> Option<Members> {
@@ -205,12 +230,13 @@ fn release(
     let does_not_fit = entry.cause != Cause::Eviction
         && extra.is_partially_scheduled
         && extra.placement != Placement::Preempting
+        && !(entry.fits && now < entry.wait_end(wait))
         && changed_at(&extra.members).is_some_and(|it| settled(it) <= now);
     if queue.is_in_the_way(entry, &extra.members, now) {
         entry.release_time = Some(now);
     } else if does_not_fit {
         entry.release_time = Some(now);
-        entry.empty_nodes = Some(queue.empty_nodes);
+        (entry.fits, entry.empty_nodes) = (false, Some(queue.empty_nodes));
     }
     None
 }

@@ -48,6 +48,8 @@ struct Contender {
     urgency: Urgency,
     /// The stored entry. A group that a set lacks has none, so one is derived from its pods.
     entry: Replacement,
+    /// Whether the scheduler has found no node for a pod of the group.
+    is_unschedulable: bool,
     /// `waitForReplacementSeconds` of the set.
     wait: Option<SignedDuration>,
     priority: i32,
@@ -152,12 +154,18 @@ impl Queue {
         (other.entry.since, &other.set, &other.entry.group) < (entry.since, &self.set, &entry.group)
     }
 
-    /// Returns whether `other` is a replacement whose progress counts for `entry`. That is limited
-    /// to those requested before the first wait of `entry` ended, so no set can extend the wait
+    /// Returns whether the progress of `other` counts for `entry`. For a replacement, that is
+    /// limited to those requested before its first wait ended, so no set can extend the wait
     /// forever.
     // Test: `wait_starts_again_only_for_replacements_that_are_ahead`.
     fn is_ahead(&self, other: &Contender, entry: &Replacement) -> bool {
-        other.urgency == Urgency::Replacement && other.entry.since < after(entry.since, self.wait)
+        match Urgency::of(entry) {
+            Urgency::Returning => other.urgency < Urgency::Returning || self.is_older(other, entry),
+            Urgency::Lacking | Urgency::Replacement => {
+                other.urgency == Urgency::Replacement
+                    && other.entry.since < after(entry.since, self.wait)
+            }
+        }
     }
 
     /// Returns whether `other` should get nodes before the extra group of `entry`. A group that
@@ -182,32 +190,40 @@ impl Queue {
     /// Returns whether the extra group of `entry` must keep its scheduling gate for another group.
     ///
     /// A replacement waits only for a group that is taking free nodes, or may be about to. If no
-    /// node is free, all replacements start, so that a node autoscaler sees their pods.
+    /// node is free, all replacements start, so that a node autoscaler sees their pods. A returning
+    /// index waits for every group that is ahead and wants nodes.
     // Test: `extra_groups_start_in_the_order_of_their_urgency`.
     pub(super) fn must_wait(&self, entry: &Replacement, priority: i32, now: Timestamp) -> bool {
-        let urgency = Urgency::of(entry);
-        let rivals = self.rivals(entry, priority);
-        rivals.filter(|it| now < self.turn_end(it)).any(|other| {
-            let is_older = self.is_older(other, entry);
-            let is_first = match other.entry.state {
-                State::WaitingForTurn => is_older,
-                State::Starting => {
-                    (is_older && now < settled(other.entry.progress_time))
-                        || self.goes_before(other, entry, now)
+        let is_returning = Urgency::of(entry) == Urgency::Returning;
+        self.rivals(entry, priority)
+            .filter(|it| self.is_ahead(it, entry) && now < self.turn_end(it))
+            .any(|other| {
+                let is_first = is_returning || self.is_older(other, entry);
+                match other.entry.state {
+                    _ if other.is_unschedulable => {
+                        is_returning || (other.occupied > 0 && self.goes_before(other, entry, now))
+                    }
+                    State::WaitingForTurn => is_first,
+                    State::Starting => {
+                        (is_first && now < settled(other.entry.progress_time))
+                            || (is_returning && other.urgency == Urgency::Replacement)
+                            || self.goes_before(other, entry, now)
+                    }
+                    // The group is about to be scheduled, or has just released its nodes.
+                    State::WaitingForNodes => is_returning && other.urgency == Urgency::Replacement,
+                    _ => false,
                 }
-                State::WaitingForNodes => other.occupied > 0 && self.goes_before(other, entry, now),
-                State::WaitingForRollout
-                | State::WaitingForQuota
-                | State::Loading
-                | State::Available
-                | State::Needed => {
-                    return false;
-                }
-            };
-            match urgency {
-                Urgency::Returning => other.urgency < urgency || is_first,
-                Urgency::Lacking | Urgency::Replacement => is_first && self.is_ahead(other, entry),
-            }
+            })
+    }
+
+    /// Returns whether a replacement that is ahead of `entry` has its nodes. Once that eviction
+    /// ends, with or without an available replacement, the evicted group frees nodes.
+    // Test: `replacement_that_never_loads_does_not_use_up_the_wait_of_another`.
+    pub(super) fn is_behind_a_load(&self, entry: &Replacement, now: Timestamp) -> bool {
+        self.others(entry).any(|it| {
+            self.is_ahead(it, entry)
+                && it.entry.reached >= Milestone::Scheduled
+                && now < self.turn_end(it)
         })
     }
 
@@ -225,19 +241,18 @@ impl Queue {
     ) -> bool {
         let last_release = entry.release_time.map(Timestamp::as_second);
         self.rivals(entry, group.leader.priority).any(|other| {
-            other.entry.state == State::WaitingForNodes
+            other.is_unschedulable
                 && other.changed_at.map(Timestamp::as_second) > last_release
                 && group.pods().any(|pod| other.pool.contains(&pod.node))
                 && self.goes_before(other, entry, now)
         })
     }
 
-    /// Returns the last time at which a replacement made progress that is older than `entry`, or
-    /// has overtaken it.
+    /// Returns the last progress of the groups that are older than `entry`, or have overtaken it.
     pub(super) fn last_progress(&self, entry: &Replacement) -> Option<Timestamp> {
         self.others(entry)
             .filter(|it| self.is_ahead(it, entry))
-            .filter(|it| self.is_older(it, entry) || it.entry.reached > Milestone::Requested)
+            .filter(|it| self.is_older(it, entry) || it.entry.reached >= Milestone::Scheduled)
             .map(|it| it.entry.progress_time)
             .max()
     }
@@ -302,6 +317,7 @@ impl Observer<'_> {
             set: self.set.key().clone(),
             urgency: Urgency::of(&entry),
             entry,
+            is_unschedulable: shortage.as_ref().is_some_and(|it| it.lacks(Lack::Nodes)),
             wait: self.set.replacement_wait(),
             priority,
             needed: leader.saturating_add(worker.saturating_mul(workers)),

@@ -1,15 +1,24 @@
 //! When an eviction waits for a replacement, and for how long.
 
-use lws_api::names::{annotation, ds_annotation};
+mod order;
+mod progress;
+
+use lws_api::names::{annotation, ds_annotation, ds_label};
 use serde_json::{Value, json};
 
 use super::SurgeEvictionStage::{Replaced, TimedOut, Unmarked, Waiting};
 use super::*;
+use crate::cache::Cache;
+use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::controllers::leaderworkerset::tests::fixture::key_of;
+use crate::model::Lws;
+use crate::model::numbers::unsigned;
+use crate::model::state::replacements;
 use crate::policies::disruption::eviction::{EvictionDecision, EvictionRequest, decide};
+use crate::status::conditions::STALLED;
 use crate::testing::{
     Builder, CacheExt, NOW, annotated, at, demo, deployment, disaggregated_set, key, leader,
-    leader_sts, lws, parse_conditions, worker, worker_sts,
+    leader_sts, lws, node, parse_conditions, secs, worker, worker_sts,
 };
 
 /// Starts a set with groups of one pod, whose evictions wait for 100 seconds.
@@ -20,23 +29,22 @@ pub(crate) fn with_surge_eviction(replicas: u32) -> Builder<Lws> {
 
 /// Caches `set` with a leader for each word of `groups`, oldest first. A word is a state,
 /// optionally with the second of an eviction request: `ready@-30` was requested 30 seconds ago. An
-/// `unready` leader has been unready for long, and a `loading` one was created 99 seconds ago.
+/// `unready` leader has been unready for long, and a `loading` one was created 99 seconds ago. A
+/// `drained` one is ready, on a cordoned node.
+///
+/// The workload has an entry for each request, without a replacement.
 pub(crate) fn cluster(set: &Lws, eviction_surge: u32, groups: &str) -> Cache {
     let mut cache = Cache::default();
     cache.put(set.clone());
-    let eviction_surge = annotated(
-        annotation::SURGE_EVICTION_REPLICAS,
-        &eviction_surge.to_string(),
-    );
-    match set.spec.group_identity() {
-        GroupIdentity::Ordinal => cache.put(leader_sts("demo").patch(eviction_surge)),
-        GroupIdentity::Hash => cache.put(deployment("demo").patch(eviction_surge)),
-    };
+    cache.put(node("cordoned").spec(json!({"unschedulable": true})));
+    let (mut leaders, mut entries) = (Vec::new(), Vec::new());
     for (index, word) in (0_i64..).zip(groups.split_whitespace()) {
         let (state, mark) = word.split_once('@').unwrap_or((word, ""));
         let mut pod = leader("demo", index).size(1).created_at(at(index - 900));
         if let Ok(second) = mark.parse() {
             pod = pod.annotation(annotation::EVICTION_REQUESTED, at(second));
+            let name = format!("demo-{index}");
+            entries.push(Replacement::new(&name, Cause::Eviction, at(second)));
         }
         let pod = match state {
             "pending" => pod,
@@ -47,13 +55,69 @@ pub(crate) fn cluster(set: &Lws, eviction_surge: u32, groups: &str) -> Cache {
             "loading-long" => pod.on_node("n").created_at(at(-500)),
             "placed-late" => pod.on_node("n").condition(scheduled("True", "", 1)),
             "ready" => pod.on_node("n").ready_since(at(-600)),
+            "drained" => pod.on_node("cordoned").ready_since(at(-600)),
+            "drained-loading" => pod.on_node("cordoned"),
             "busy" => pod.on_node("n").newly_unready(),
             "just-ready" => pod.on_node("n").ready_since(NOW),
             "evicted" => pod.on_node("n").ready_since(at(-600)).terminating(),
             state => pod.on_node("n").in_state(state),
         };
-        cache.put(pod.revision(&key_of(set)));
+        leaders.push(pod.revision(&key_of(set)));
     }
+    store(&mut cache, set, eviction_surge, &entries);
+    for pod in leaders {
+        cache.put(pod);
+    }
+    cache
+}
+
+/// Caches the leader workload of `set` with these replacements.
+pub(crate) fn store(cache: &mut Cache, set: &Lws, eviction_surge: u32, entries: &[Replacement]) {
+    let (key, entries) = replacements::encode(entries);
+    let (name, replicas) = (
+        &set.key().name,
+        unsigned(set.spec.replicas()) + eviction_surge,
+    );
+    let annotations =
+        json!({annotation::SURGE_EVICTION_REPLICAS: eviction_surge.to_string(), key: entries});
+    let patch = json!({
+        "metadata": {
+            "namespace": &*set.key().namespace,
+            "creationTimestamp": at(-9000).to_string(),
+            "annotations": annotations,
+        },
+        "spec": {"replicas": replicas},
+    });
+    match set.spec.group_identity() {
+        GroupIdentity::Ordinal => cache.put(leader_sts(name).patch(patch)),
+        GroupIdentity::Hash => cache.put(deployment(name).patch(patch)),
+    };
+}
+
+/// Returns what the controller decides for `set` if it has no rollout.
+pub(crate) fn decided(set: &Lws, cache: &Cache, now: Timestamp) -> Replacements {
+    decided_in(RolloutPhase::AtRest, set, cache, now)
+}
+
+fn decided_in(phase: RolloutPhase, set: &Lws, cache: &Cache, now: Timestamp) -> Replacements {
+    let observed = SurgeEvictions::observe(set, cache);
+    let rollout = RolloutFacts {
+        phase,
+        max_surge: RolloutLimits::from_spec(&set.spec).unwrap().max_surge,
+        surge_groups: 0,
+    };
+    observed.advance(
+        observed.pair(rollout, now),
+        &Queue::observe(set, cache),
+        now,
+    )
+}
+
+/// Like [`cluster`], but after the controller has stored its decision.
+pub(crate) fn recorded(set: &Lws, eviction_surge: u32, groups: &str) -> Cache {
+    let mut cache = cluster(set, eviction_surge, groups);
+    let entries = decided(set, &cache, NOW).entries;
+    store(&mut cache, set, eviction_surge, &entries);
     cache
 }
 
@@ -71,9 +135,12 @@ fn stage_of_first(set: &Lws, cache: &Cache) -> Option<SurgeEvictionStage> {
     SurgeEvictions::observe(set, cache).stage(cache.pod(&key("demo-0")).unwrap(), NOW)
 }
 
+fn waiting(seconds: i64) -> Option<SurgeEvictionStage> {
+    Some(Waiting(SignedDuration::from_secs(seconds)))
+}
+
 #[test]
-fn group_waits_until_it_has_its_own_surge_group_or_the_wait_is_over() {
-    let waiting = |seconds| Some(Waiting(SignedDuration::from_secs(seconds)));
+fn group_waits_until_its_replacement_is_available_or_the_wait_is_over() {
     for (eviction_surge, groups, expected) in [
         (0, "ready ready", Some(Unmarked)),
         (0, "unready@0 ready", None),
@@ -88,20 +155,23 @@ fn group_waits_until_it_has_its_own_surge_group_or_the_wait_is_over() {
         (1, "ready@0 ready just-ready", waiting(100)),
         (1, "ready@0 ready ready", Some(Replaced)),
         (1, "ready@-100 ready ready", Some(Replaced)),
-        // The last group is being scaled down.
-        (0, "ready@0 ready ready", waiting(100)),
+        (1, "ready@0 ready drained", waiting(100)),
+        // The eviction of the replacement was requested later, so the replacement stays.
+        (1, "drained@-1 ready drained@0", Some(Replaced)),
         // The serving group with the oldest valid eviction request gets the surge group.
         (1, "ready@-1 ready@0 ready", Some(Replaced)),
-        (1, "ready@0 ready@-1 ready", waiting(100)),
+        (1, "ready@0 ready@-1 ready", waiting(200)),
         (1, "ready@0 evicted@-1 ready", waiting(100)),
         (1, "ready@0 ready@-200 ready", Some(Replaced)),
         (2, "ready@0 ready@-1 ready ready", Some(Replaced)),
         (2, "ready@0 evicted@-1 ready ready", Some(Replaced)),
+        // The surge group replaces the evicted group, and not one that was down before.
+        (1, "ready@0 unready ready", Some(Replaced)),
     ] {
         for identity in ["Ordinal", "Hash"] {
             let spec = json!({"groupIdentity": identity, "minReadySeconds": 10});
             let set = with_surge_eviction(2).spec(spec).build();
-            let stage = stage_of_first(&set, &cluster(&set, eviction_surge, groups));
+            let stage = stage_of_first(&set, &recorded(&set, eviction_surge, groups));
             assert_eq!(stage, expected, "{identity} {eviction_surge}: {groups}");
         }
     }
@@ -110,17 +180,17 @@ fn group_waits_until_it_has_its_own_surge_group_or_the_wait_is_over() {
 #[test]
 fn newly_unready_group_waits_for_a_surge_group_like_a_ready_one() {
     for (eviction_surge, groups, expected) in [
-        (0, "busy", Unmarked),
-        (1, "busy@-99 loading", Waiting(SignedDuration::from_secs(1))),
-        (1, "busy@-100 loading", TimedOut),
-        (1, "busy@0 ready", Replaced),
+        (0, "busy", Some(Unmarked)),
+        (1, "busy@-99 pending", waiting(1)),
+        (1, "busy@-100 pending", Some(TimedOut)),
+        (1, "busy@0 ready", Some(Replaced)),
     ] {
         for set in [
             with_surge_eviction(1).build(),
             with_surge_eviction(1).hash_identity().build(),
         ] {
-            let cache = cluster(&set, eviction_surge, groups);
-            assert_eq!(stage_of_first(&set, &cache), Some(expected), "{groups}");
+            let cache = recorded(&set, eviction_surge, groups);
+            assert_eq!(stage_of_first(&set, &cache), expected, "{groups}");
             let first = cache.pod(&key("demo-0")).unwrap();
             assert_eq!(
                 SurgeEvictions::observe(&set, &cache).stage(first, at(120)),
@@ -128,6 +198,44 @@ fn newly_unready_group_waits_for_a_surge_group_like_a_ready_one() {
             );
         }
     }
+}
+
+#[test]
+fn evicted_surge_group_is_replaced_by_its_index() {
+    for (groups, expected) in [
+        ("gated ready@0", waiting(100)),
+        ("loading ready@0", waiting(100)),
+        ("ready ready@0", Some(Replaced)),
+        ("drained ready@0", waiting(100)),
+        // The two groups do not both leave.
+        ("drained@-1 drained@0", waiting(100)),
+    ] {
+        let set = with_surge_eviction(1).build();
+        let cache = recorded(&set, 1, groups);
+        let surge_group = cache.pod(&key("demo-1")).unwrap();
+        let stage = SurgeEvictions::observe(&set, &cache).stage(surge_group, NOW);
+        assert_eq!(stage, expected, "{groups}");
+        assert_eq!(decided(&set, &cache, NOW).gated, [].into(), "{groups}");
+    }
+}
+
+#[test]
+fn request_after_a_canceled_drain_waits_again() {
+    let set = with_surge_eviction(1).build();
+    let mut cache = cluster(&set, 0, "ready@-150");
+    let pod = || leader("demo", 0).size(1).on_node("n").ready_since(at(-600));
+    cache.put(pod().annotation(
+        annotation::EVICTION_REQUESTED,
+        format!("{},drain", at(-150)),
+    ));
+    let canceled = decided(&set, &cache, at(-140)).entries;
+    store(&mut cache, &set, 0, &canceled);
+    assert_eq!(stage_of_first(&set, &cache), Some(Unmarked));
+
+    cache.put(pod().annotation(annotation::EVICTION_REQUESTED, NOW));
+    assert_eq!(stage_of_first(&set, &cache), waiting(100));
+    let next = decided(&set, &cache, NOW);
+    assert_eq!((next.entries[0].progress_time, next.surge_groups), (NOW, 1));
 }
 
 #[test]
@@ -139,67 +247,117 @@ fn annotation_of_a_short_wait_lasts_until_the_next_retry() {
 }
 
 #[test]
-fn no_group_waits_without_the_field_or_in_a_set_that_needs_user_action() {
-    let rolling = || with_surge_eviction(1).patch(reporting(UPDATE_IN_PROGRESS));
+fn group_waits_in_any_state_of_its_set_but_only_with_the_field() {
+    let rolling = || with_surge_eviction(1).patch(reporting("UpdateInProgress"));
     for (set, waits) in [
         (demo().spec(json!({"disruptionPolicy": {}})), false),
-        (
-            with_surge_eviction(1).annotation(annotation::PAUSED, true),
-            true,
-        ),
-        (with_surge_eviction(1).partition(1), true),
-        (with_surge_eviction(1).patch(reporting(STALLED)), false),
+        (with_surge_eviction(1).patch(reporting(STALLED)), true),
         (rolling(), true),
-        (rolling().annotation(annotation::PAUSED, true), false),
-        (rolling().partition(1), false),
+        (rolling().annotation(annotation::PAUSED, true), true),
+        (rolling().partition(1), true),
     ] {
         let built = set.clone().build();
         let stage = stage_of_first(&built, &cluster(&built, 0, "ready"));
         assert_eq!(stage.is_some(), waits, "{set:?}");
     }
-    // The workload shows a rollout before the status does.
-    let set = with_surge_eviction(1).partition(1).build();
-    let mut cache = cluster(&set, 0, "ready");
-    cache.put(leader_sts("demo").annotation(annotation::ROLLOUT_BASELINE, 1));
-    assert_eq!(stage_of_first(&set, &cache), None);
 }
 
 #[test]
-fn pause_does_not_end_a_wait_that_has_begun() {
-    let rolling = || with_surge_eviction(2).patch(reporting(UPDATE_IN_PROGRESS));
-    let waiting = Some(Waiting(SignedDuration::from_secs(70)));
-    for set in [
-        rolling().annotation(annotation::PAUSED, true),
-        rolling().partition(1),
+fn role_gets_a_surge_group_unless_its_slice_is_being_replaced() {
+    let child = |set: Builder<Lws>, revision: &str, slice: u32| {
+        set.labels(json!({ds_label::NAME: "ds", ds_label::REVISION: revision}))
+            .label(ds_label::SLICE, slice)
+            .controlled_by("DisaggregatedSet", "ds", "ds-uid")
+    };
+    let paused = || annotated(ds_annotation::PAUSED, "true");
+    for (ds, revision, slice, replicas, is_rolling) in [
+        (json!({}), "b", 0, 1, true),
+        (json!({}), "b", 1, 1, false),
+        (json!({}), "b", 0, 0, false),
+        (json!({}), "a", 0, 1, false),
+        (reporting(STALLED), "b", 0, 1, false),
+        (paused(), "b", 0, 1, false),
     ] {
-        let set = set.build();
-        for (groups, expected) in [("ready@-30 ready", waiting), ("ready ready@-30", None)] {
-            let stage = stage_of_first(&set, &cluster(&set, 0, groups));
-            assert_eq!(stage, expected, "{groups}");
+        let set = child(with_surge_eviction(1), "a", 0).build();
+        let mut cache = cluster(&set, 0, "ready@0");
+        cache.put(disaggregated_set("ds").patch(ds.clone()));
+        cache.put(child(lws("peer").replicas(replicas), revision, slice));
+        let actual = SurgeEvictions::observe(&set, &cache).is_parent_rolling;
+        assert_eq!(actual, is_rolling, "{ds} {revision} {slice} {replicas}");
+    }
+}
+
+#[test]
+fn rollout_waits_only_for_a_replacement_that_is_under_way() {
+    let both = [
+        ("ready@-99 loading", Some(101)),
+        ("ready@-199 ready", Some(1)),
+        ("ready@-200 ready", None),
+        ("ready@-99 pending", None),
+        ("ready ready", None),
+        // Nothing serves.
+        ("evicted@-100 loading", None),
+        ("unready@-99 loading", None),
+        ("busy@-99 loading", Some(101)),
+    ];
+    let cases = ["Ordinal", "Hash"].map(|identity| both.map(|case| (identity, case)));
+    for (identity, (groups, expected)) in cases.into_iter().flatten().chain([
+        ("Hash", ("evicted@-99 ready", Some(101))),
+        ("Ordinal", ("evicted@-99 ready", Some(200))),
+    ]) {
+        let set = with_surge_eviction(1)
+            .spec(json!({"groupIdentity": identity}))
+            .build();
+        let observed = SurgeEvictions::observe(&set, &cluster(&set, 1, groups));
+        let wait = observed.rollout_wait(false, NOW);
+        assert_eq!(wait, expected.map(secs), "{identity} {groups}");
+        assert_eq!(observed.rollout_wait(true, NOW), None, "{groups}");
+    }
+    // An index that lacks nodes may never return.
+    for (groups, waits) in [("loading ready", true), ("unschedulable ready", false)] {
+        let set = with_surge_eviction(1).build();
+        let observed = SurgeEvictions::observe(&set, &recorded(&set, 1, groups));
+        assert_eq!(
+            observed.rollout_wait(false, NOW).is_some(),
+            waits,
+            "{groups}"
+        );
+    }
+}
+
+#[test]
+fn eviction_during_a_rollout_keeps_only_a_scheduled_surge_group() {
+    use RolloutPhase::{Active, Pending};
+    for (phase, groups, expected) in [
+        (Pending, "ready@0", State::WaitingForRollout),
+        (Pending, "ready@0 pending", State::WaitingForRollout),
+        (Pending, "ready@0 loading", State::Loading),
+        (Active, "ready@0 ready", State::WaitingForRollout),
+    ] {
+        for set in [
+            with_surge_eviction(1),
+            with_surge_eviction(1).hash_identity(),
+        ] {
+            let set = set.build();
+            let next = decided_in(phase, &set, &cluster(&set, 1, groups), NOW);
+            assert_eq!(next.entries[0].state, expected, "{phase:?} {groups}");
+            assert_eq!(next.surge_groups, u32::from(expected == State::Loading));
         }
     }
 }
 
 #[test]
-fn no_group_waits_in_a_stopped_rollout_of_its_disaggregated_set() {
-    let child = |set: Builder<Lws>, revision: &str| {
-        set.labels(json!({ds_label::NAME: "ds", ds_label::REVISION: revision}))
-            .controlled_by("DisaggregatedSet", "ds", "ds-uid")
-    };
-    let paused = || annotated(ds_annotation::PAUSED, "true");
-    for (ds, revision, replicas, waits) in [
-        (json!({}), "b", 1, true),
-        (reporting(STALLED), "b", 1, false),
-        (paused(), "b", 1, false),
-        (paused(), "b", 0, true),
-        (paused(), "a", 1, true),
-    ] {
-        let set = child(with_surge_eviction(1), "a").build();
-        let mut cache = cluster(&set, 0, "ready");
-        cache.put(disaggregated_set("ds").patch(ds.clone()));
-        cache.put(child(lws("peer").replicas(replicas), revision));
-        let stage = stage_of_first(&set, &cache);
-        assert_eq!(stage.is_some(), waits, "{ds} {revision} {replicas}");
+fn surge_group_of_a_stopped_rollout_replaces_a_group_only_if_its_revision_serves() {
+    let set = with_surge_eviction(1).build();
+    for (groups, expected) in [("ready@0 ready", "demo-1"), ("ready@0 loading", "demo-2")] {
+        let rollout = RolloutFacts {
+            phase: RolloutPhase::AtRest,
+            max_surge: 1,
+            surge_groups: 1,
+        };
+        let observed = SurgeEvictions::observe(&set, &cluster(&set, 1, groups));
+        let pairs = observed.pair(rollout, NOW);
+        assert_eq!(pairs[0].entry.replacement.as_deref(), Some(expected));
     }
 }
 
@@ -281,7 +439,7 @@ fn refusal_says_that_the_surge_group_has_no_nodes() {
         ("pending", false),
         ("loading", false),
     ] {
-        let cache = cluster(
+        let cache = recorded(
             &with_surge_eviction(1).build(),
             1,
             &format!("ready@0 {surge_group}"),
