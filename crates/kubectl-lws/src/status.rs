@@ -2,13 +2,15 @@
 //!
 //! [`fetch`] reads a [`snapshot`], [`report`] and [`roles`] build the tree, and [`reasons`]
 //! explains what is not ready. [`render`] formats the result, and uses [`causes`] to print a shared
-//! cause only once. A set that serves also gets the outcomes of its [forecast](crate::forecast).
+//! cause only once. [`replacements`] describes the waiting evictions. A set that serves also gets
+//! the outcomes of its [forecast](crate::forecast).
 
 mod causes;
 mod fetch;
 mod reason;
 mod reasons;
 mod render;
+mod replacements;
 mod report;
 mod roles;
 mod snapshot;
@@ -16,12 +18,12 @@ mod snapshot;
 #[cfg(test)]
 mod tests;
 
-use std::io::IsTerminal;
 use std::process::ExitCode;
 use std::slice::from_ref;
 
 use anyhow::Result;
 use futures::{StreamExt, stream};
+use jiff::Timestamp;
 use kube::runtime::watcher;
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::LeaderWorkerSet;
@@ -37,7 +39,7 @@ use crate::watch;
 
 const EXAMPLES: &str = "Examples:
   kubectl lws status                List the sets of both kinds in the namespace
-  kubectl lws status -A             List them in all namespaces
+  kubectl lws status -A             List them in all namespaces, with their waiting evictions
   kubectl lws status llm            Show groups and pods, and the effect of a drain
   kubectl lws status llm -w         Show them again after every change
   kubectl lws status dset/llm       Show a DisaggregatedSet and its LeaderWorkerSets
@@ -142,12 +144,14 @@ async fn list(
     };
     let sets = fetch::leader_worker_sets(cluster, everywhere, selector, &parents).await?;
     let mut lines: Vec<_> = parents.iter().map(report::ds_summary).collect();
-    lines.extend(sets.iter().map(report::summary));
+    let workloads = fetch::leader_workloads(cluster, everywhere, &sets).await;
+    let now = Timestamp::now();
+    lines.extend(sets.iter().map(|set| report::summary(set, &workloads, now)));
     // Sorting by name puts each child after its DisaggregatedSet, whose name is a prefix of the
     // child's.
     lines.sort_by(|a, b| (&a.namespace, &a.name).cmp(&(&b.namespace, &b.name)));
     output::format(&lines, arguments.output, || {
-        render::list(&lines, everywhere, colors)
+        render::list(&lines, everywhere, View::new(arguments.output, colors))
     })
 }
 
@@ -166,12 +170,7 @@ async fn describe(
     } else {
         Section::for_stored(connection, cluster, name).await
     };
-    let view = View {
-        is_wide: format == Format::Wide,
-        width: output::width(),
-        is_terminal: std::io::stdout().is_terminal(),
-        colors,
-    };
+    let view = View::new(format, colors);
     let target = name.to_args(&cluster.namespace) + &connection.cluster_flags();
     match name.kind {
         Kind::LeaderWorkerSet => {

@@ -18,6 +18,7 @@ use lws_core::controllers::disaggregatedset::revision::upstream_hash;
 use lws_core::model::json::list_at;
 use lws_core::model::state::Annotated as _;
 use lws_core::model::state::compute_domain::{is_per_group, is_per_slice};
+use lws_core::model::state::replacements::{self, Cause};
 use lws_core::model::{Ds, Meta, state};
 use lws_core::status::conditions::{
     NODE_LOST, PODS_FAILING, PODS_STUCK, QUOTA_EXCEEDED, RECONCILING, RECREATION_DELAYED,
@@ -164,6 +165,37 @@ fn obstacles(objects: &Objects) -> Vec<Check> {
         for object in all {
             checks.extend(report(kind, object, find(&json!(object))));
         }
+    }
+    checks.extend(
+        objects
+            .leader_stateful_sets
+            .iter()
+            .flat_map(returning_groups),
+    );
+    checks
+}
+
+/// Fails for each Ordinal group that waits to return, because switching back would leave its set
+/// without that group and without the surge group.
+fn returning_groups(leaders: &DynamicObject) -> Vec<Check> {
+    let (namespace, name) = (leaders.namespace().unwrap_or_default(), leaders.name_any());
+    let mut checks = Vec::new();
+    for entry in replacements::read(&Meta::filtered(&leaders.metadata)) {
+        let remedy = match entry.cause {
+            Cause::Eviction => continue,
+            Cause::StuckPod => "remove its stuck pod or lost node",
+            Cause::Recreation | Cause::Rollout => {
+                "let the drains finish, add nodes or quota for the group if it lacks them"
+            }
+        };
+        let found = format!(
+            "LeaderWorkerSet {namespace}/{name}: group {} waits to return, and upstream would \
+             delete the surge group that serves in its place",
+            entry.group
+        );
+        checks.push(Check::broken(AREA, found).advise(format!(
+            "{remedy}, and wait until `kubectl lws status {name} -n {namespace}` shows it ready"
+        )));
     }
     checks
 }
@@ -429,6 +461,8 @@ fn has_fields_that_upstream_omits(claim: &Value) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::doctor::outcome::CheckStatus;
+    use crate::fixtures::from_json;
 
     fn problems(obstacles: Vec<Obstacle>) -> Vec<String> {
         obstacles.into_iter().map(|(problem, _)| problem).collect()
@@ -573,6 +607,32 @@ VuvrC5KB/t6hspRj22HSTaCdX32kbwOmva6SW/2+RWDR+hOFTvUc0A==
         assert_eq!(is_rsa(rsa.as_bytes()), Some(true));
         assert_eq!(is_rsa(ecdsa.cert.pem().as_bytes()), Some(false));
         assert_eq!(is_rsa(b""), None);
+    }
+
+    #[test]
+    fn fails_while_an_index_waits_to_return() {
+        for (cause, remedy) in [
+            (Cause::Eviction, None),
+            (Cause::Recreation, Some("add nodes or quota")),
+            (Cause::Rollout, Some("add nodes or quota")),
+            (Cause::StuckPod, Some("remove its stuck pod")),
+        ] {
+            let entry = replacements::Replacement::new("llm-0", cause, Default::default());
+            let (key, value) = replacements::encode(&[entry]);
+            let leaders = json!({"metadata": {"name": "llm", "annotations": {key: value}}});
+            let checks = obstacles(&Objects {
+                sets: Vec::new(),
+                children: Vec::new(),
+                disaggregated_sets: Vec::new(),
+                leader_stateful_sets: vec![from_json(leaders)],
+                pending_leaders: Vec::new(),
+            });
+            assert_eq!(checks.len(), usize::from(remedy.is_some()), "{cause:?}");
+            for (check, remedy) in checks.into_iter().zip(remedy) {
+                assert_eq!(check.status, CheckStatus::Broken);
+                assert!(check.advice.unwrap().contains(remedy), "{cause:?}");
+            }
+        }
     }
 
     #[test]

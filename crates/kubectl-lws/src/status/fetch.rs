@@ -1,17 +1,21 @@
 //! Reads the objects for a status report.
 
+use std::fmt::Debug;
+
 use anyhow::{Context, Result};
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::{ControllerRevision, Deployment, StatefulSet};
 use k8s_openapi::api::core::v1::{Event, Node, Pod, Service};
-use kube::api::{Api, ListParams};
+use kube::api::{Api, ListParams, ObjectMeta};
 use kube::core::NamespaceResourceScope;
 use kube::{Resource, ResourceExt};
 use lws_api::disaggregatedset::DisaggregatedSet;
-use lws_api::leaderworkerset::LeaderWorkerSet;
-use lws_api::names::label;
+use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSet};
+use lws_api::names::{label, role};
 use lws_core::model::decode::Lenient;
+use serde::de::DeserializeOwned;
 
+use super::replacements;
 use super::report::report;
 use super::roles::DsReport;
 use super::snapshot::Snapshot;
@@ -102,6 +106,44 @@ pub async fn leader_worker_sets(
     sets.sort_by_key(|lws| (lws.namespace(), lws.name_any()));
     sets.dedup_by_key(|lws| lws.uid());
     Ok(sets)
+}
+
+/// Lists the metadata of the leader StatefulSets and Deployments, but only of a kind that one of
+/// the `sets` with the condition `SurgeEviction` uses. Omits a kind that cannot be listed.
+pub async fn leader_workloads(
+    cluster: &Cluster,
+    all_namespaces: bool,
+    sets: &[LeaderWorkerSet],
+) -> Vec<ObjectMeta> {
+    let is_needed = |identity| {
+        let mut affected = sets
+            .iter()
+            .filter(|it| replacements::condition(it).is_some());
+        affected.any(|set| set.spec.group_identity() == identity)
+    };
+    let mut workloads = Vec::new();
+    if is_needed(GroupIdentity::Ordinal) {
+        workloads.extend(leader_metadata::<StatefulSet>(cluster, all_namespaces).await);
+    }
+    if is_needed(GroupIdentity::Hash) {
+        workloads.extend(leader_metadata::<Deployment>(cluster, all_namespaces).await);
+    }
+    workloads
+}
+
+async fn leader_metadata<K>(cluster: &Cluster, all_namespaces: bool) -> Vec<ObjectMeta>
+where
+    K: Resource<DynamicType = (), Scope = NamespaceResourceScope>
+        + Clone
+        + Debug
+        + DeserializeOwned,
+{
+    let selector = format!("{},{}={}", label::NAME, label::ROLE, role::LEADER);
+    let api = set_api::<K>(cluster, all_namespaces);
+    let listed = api
+        .list_metadata(&ListParams::default().labels(&selector))
+        .await;
+    Vec::from_iter(listed.into_iter().flatten().map(|it| it.metadata))
 }
 
 /// Objects listed without a label selector, to detect name conflicts with objects of other owners.

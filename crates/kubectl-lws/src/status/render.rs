@@ -1,14 +1,17 @@
 //! Formats status reports as human-readable text.
 
+use std::io::IsTerminal;
+
 use jiff::Timestamp;
 use lws_api::failure::RecentFailure;
 use lws_core::model::EVICTED;
 
 use super::causes::Causes;
 use super::reason::Reason;
+use super::replacements::Replacement;
 use super::report::{Group, Member, Report, Summary};
 use crate::cluster::Kind;
-use crate::output::{Cell, Colors, Style, Table, age, shortened, wrap};
+use crate::output::{self, Cell, Colors, Format, Style, Table, age, shortened, wrap};
 
 /// The options of the text output.
 #[derive(Clone, Copy, Debug)]
@@ -24,6 +27,15 @@ pub struct View {
 }
 
 impl View {
+    pub fn new(format: Format, colors: Colors) -> Self {
+        Self {
+            is_wide: format == Format::Wide,
+            width: output::width(),
+            is_terminal: std::io::stdout().is_terminal(),
+            colors,
+        }
+    }
+
     /// Renders `text` as wrapped lines, the first of which starts with `prefix`.
     pub fn paragraph(self, style: Style, prefix: &str, text: &str) -> String {
         let lines = wrap(text, prefix, "  ", self.width).into_iter();
@@ -42,8 +54,8 @@ impl View {
     }
 }
 
-/// Renders one row per set.
-pub fn list(summaries: &[Summary], with_namespace: bool, colors: Colors) -> String {
+/// Renders one row per set, and then the waiting evictions and returning groups of all sets.
+pub fn list(summaries: &[Summary], with_namespace: bool, view: View) -> String {
     if summaries.is_empty() {
         return "No LeaderWorkerSets or DisaggregatedSets found.\n".to_owned();
     }
@@ -59,6 +71,7 @@ pub fn list(summaries: &[Summary], with_namespace: bool, colors: Colors) -> Stri
         heading.insert(0, "NAMESPACE");
     }
     let mut table = Table::new(&heading);
+    let mut waits = String::new();
     for summary in summaries {
         let prefix = match summary.kind {
             Kind::LeaderWorkerSet => "",
@@ -75,12 +88,33 @@ pub fn list(summaries: &[Summary], with_namespace: bool, colors: Colors) -> Stri
             summary.identity.as_deref().unwrap_or("-").into(),
             summary.state.as_str().into(),
         ];
+        let mut subject = format!("{}: ", summary.name);
         if with_namespace {
             row.insert(0, summary.namespace.as_str().into());
+            subject = format!("{}/{subject}", summary.namespace);
         }
         table.row(row);
+        waits.push_str(&replacements(&summary.replacements, &subject, view));
+        // If the user may not list the leader workloads, only the condition is known.
+        if let (Some(message), []) = (&summary.surge_eviction, summary.replacements.as_slice()) {
+            waits.push_str(&view.paragraph(Style::Plain, "", &format!("{subject}{message}")));
+        }
     }
-    table.render(colors)
+    let separator = if waits.is_empty() { "" } else { "\n" };
+    table.render(view.colors) + separator + &waits
+}
+
+/// Renders each entry as a paragraph that starts with `subject`.
+fn replacements(entries: &[Replacement], subject: &str, view: View) -> String {
+    let paragraphs = entries.iter().map(|entry| {
+        let style = if entry.lacks_capacity() {
+            Style::Warning
+        } else {
+            Style::Plain
+        };
+        view.paragraph(style, "", &format!("{subject}{}", entry.describe()))
+    });
+    paragraphs.collect()
 }
 
 /// Renders the groups and pods of each LeaderWorkerSet, with an empty line between two of them.
@@ -92,9 +126,10 @@ pub fn trees(reports: &[Report], view: View) -> String {
 
 fn tree(report: &Report, causes: &mut Causes, view: View) -> String {
     let mut text = view.paragraph(Style::Plain, "", &heading(report));
-    if let Some(surge_eviction) = &report.surge_eviction {
+    if let Some(surge_eviction) = &report.summary.surge_eviction {
         text.push_str(&view.paragraph(Style::Plain, "", surge_eviction));
     }
+    text.push_str(&replacements(&report.summary.replacements, "- ", view));
     for reason in &report.reasons {
         if let Some(reason) = view.explain(causes, &report.summary.name, reason) {
             text.push_str(&view.paragraph(Style::Error, "! ", &reason));
@@ -201,23 +236,31 @@ fn tree_prefixes(is_last: bool) -> (&'static str, &'static str) {
 
 /// Adds the rows of a group and its pods.
 fn rows(table: &mut Table, group: &Group, is_last: bool, causes: &mut Causes, view: View) {
+    // A waiting group is no fault, because another group serves in its place.
+    let (unready, marker) = if group.is_waiting {
+        (Style::Plain, ' ')
+    } else {
+        (Style::Error, '!')
+    };
     let mut explain = |table: &mut Table, indent: &str, subject: &str, reason: &Reason| {
         let Some(text) = view.explain(causes, subject, reason) else {
             return;
         };
-        let (first, rest) = (format!("{indent}! "), format!("{indent}  "));
+        let (first, rest) = (format!("{indent}{marker} "), format!("{indent}  "));
         for line in wrap(&text, &first, &rest, view.width) {
-            table.text(Style::Error, line);
+            table.text(unready, line);
         }
     };
     let (branch, indent) = tree_prefixes(is_last);
     let role = group.surge_eviction_role.map(|role| format!(" ({role})"));
+    let readiness = if group.is_waiting {
+        Style::Plain
+    } else {
+        Style::for_readiness(group.ready, group.size)
+    };
     table.row(vec![
         format!("{branch} {}{}", group.title(), role.unwrap_or_default()).into(),
-        Cell::styled(
-            Style::for_readiness(group.ready, group.size),
-            format!("{}/{}", group.ready, group.size),
-        ),
+        Cell::styled(readiness, format!("{}/{}", group.ready, group.size)),
         state(group).into(),
         revision(&group.revision, group.is_updated).into(),
         restarts(group).into(),
@@ -228,20 +271,25 @@ fn rows(table: &mut Table, group: &Group, is_last: bool, causes: &mut Causes, vi
     let last = group.pods.len().saturating_sub(1);
     for (position, member) in group.pods.iter().enumerate() {
         let (branch, below) = tree_prefixes(position == last);
-        table.row(pod(member, &format!("{indent}{branch} "), view.is_wide));
+        table.row(pod(
+            member,
+            &format!("{indent}{branch} "),
+            unready,
+            view.is_wide,
+        ));
         if let Some(reason) = &member.reason {
             explain(table, &format!("{indent}{below}"), &member.name, reason);
         }
     }
 }
 
-fn pod(member: &Member, branch: &str, wide: bool) -> Vec<Cell> {
+fn pod(member: &Member, branch: &str, unready: Style, wide: bool) -> Vec<Cell> {
     let mut row: Vec<Cell> = vec![
         format!("{branch}{}", member.name).into(),
         if member.is_ready {
             Cell::styled(Style::Success, "yes")
         } else {
-            Cell::styled(Style::Error, "no")
+            Cell::styled(unready, "no")
         },
         member.phase.as_str().into(),
         shortened(&member.revision).into(),
@@ -262,6 +310,7 @@ fn state(group: &Group) -> String {
     match (group.backoff_seconds, group.ready >= group.size) {
         (Some(seconds), _) => format!("BackOff {seconds}s"),
         (None, true) => "Ready".to_owned(),
+        (None, false) if group.is_waiting => "Waiting".to_owned(),
         (None, false) => "NotReady".to_owned(),
     }
 }

@@ -5,20 +5,21 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use json_patch::Patch;
 use k8s_openapi::api::core::v1::Pod;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use kube::{Resource, ResourceExt};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
+use kube::ResourceExt;
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::failure::RecentFailure;
 use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSet};
 use lws_api::names::label;
 use lws_core::controllers::group::remaining_backoff;
 use lws_core::model::state::RestartCounts;
+use lws_core::model::state::replacements::Cause;
 use lws_core::model::{IgnoredContainers, Meta, state};
-use lws_core::status::conditions::{SURGE_EVICTION, find_true};
 use serde::Serialize;
 
 use super::reason::Reason;
 use super::reasons;
+use super::replacements::{self, Replacement};
 use super::snapshot::{Snapshot, is_leader, is_ready, node_name};
 use crate::cluster::Kind;
 use crate::objects::label_value;
@@ -48,6 +49,13 @@ pub struct Summary {
     pub updated: i32,
     /// Types of the conditions that are true.
     pub conditions: Vec<String>,
+    /// The reason and message of a LeaderWorkerSet's `SurgeEviction` condition, which is set while
+    /// lws starts a replacement for a group before evicting it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub surge_eviction: Option<String>,
+    /// The waiting evictions of a LeaderWorkerSet, and its groups that wait to return.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub replacements: Vec<Replacement>,
 }
 
 /// A LeaderWorkerSet with its groups.
@@ -62,10 +70,6 @@ pub struct Report {
     /// the controller changes during every rollout.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub partition: Option<i32>,
-    /// The reason and message of the `SurgeEviction` condition, which is set while lws starts a
-    /// replacement for a group before evicting it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub surge_eviction: Option<String>,
     /// Problems that affect the whole LeaderWorkerSet.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub reasons: Vec<Reason>,
@@ -120,9 +124,12 @@ pub struct Group {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub budget_left: Option<i32>,
     /// Set while lws starts a replacement for a group before evicting it. Says whether this group
-    /// is the one to be evicted or the replacement.
+    /// is the one to be evicted, the replacement, or one that returns afterwards.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub surge_eviction_role: Option<SurgeEvictionRole>,
+    /// Whether the group waits for its turn or waits to return, while another group serves.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_waiting: bool,
     /// Whether lws has stopped recreating the group, because of `maxGroupRestarts` or a `FailGroup`
     /// rule.
     pub is_exhausted: bool,
@@ -151,6 +158,8 @@ pub enum SurgeEvictionRole {
     Leaving,
     /// The group was added to serve in place of a group that is being evicted.
     Surge,
+    /// The Ordinal group was evicted or has failed, and takes over again once it is available.
+    Returning,
 }
 
 /// The status of a pod.
@@ -171,7 +180,13 @@ pub struct Member {
     pub reason: Option<Reason>,
 }
 
-pub fn summary(object: &LeaderWorkerSet) -> Summary {
+/// Summarizes a LeaderWorkerSet. `workloads` includes its leader StatefulSet or Deployment, if that
+/// was read.
+pub fn summary<'a>(
+    object: &LeaderWorkerSet,
+    workloads: impl IntoIterator<Item = &'a ObjectMeta>,
+    now: Timestamp,
+) -> Summary {
     let status = object.status.clone().unwrap_or_default();
     // Without `minReadySeconds`, omit the available count, because it equals the ready count.
     let available = if object.spec.min_ready_seconds.is_some() {
@@ -190,6 +205,11 @@ pub fn summary(object: &LeaderWorkerSet) -> Summary {
         available,
         updated: status.updated_replicas,
         conditions: true_conditions(&status.conditions),
+        surge_eviction: replacements::condition(object).map(|condition| {
+            let message = reasons::without_scheduler_report(&condition.message);
+            format!("{}: {message}", condition.reason)
+        }),
+        replacements: replacements::read(object, workloads, now),
     }
 }
 
@@ -206,6 +226,8 @@ pub fn ds_summary(object: &DisaggregatedSet) -> Summary {
         available: None,
         updated: status.updated_replicas,
         conditions: true_conditions(&status.conditions),
+        surge_eviction: None,
+        replacements: Vec::new(),
     }
 }
 
@@ -234,25 +256,16 @@ pub fn report(snapshot: &Snapshot) -> Report {
         .unwrap_or_default();
     let counts = RestartCounts::read(&Meta::filtered(&snapshot.lws.metadata)).unwrap_or_default();
     let (pods, omitted) = pods_by_group(snapshot);
-    let eviction_surge = leader_workload.map_or(0, |meta| {
-        state::surge_eviction_replicas(&Meta::filtered(meta))
-    });
-    let roles = surge_eviction_roles(snapshot, eviction_surge);
+    let summary = summary(&snapshot.lws, leader_workload, snapshot.now);
+    let replacements = &summary.replacements;
     let groups = pods
         .into_iter()
-        .map(|((_, index), pods)| Group {
-            surge_eviction_role: roles.get(index.as_str()).copied(),
-            ..group(snapshot, &index, pods, revision, &counts)
-        })
+        .map(|((_, index), pods)| group(snapshot, &index, pods, revision, &counts, replacements))
         .collect();
     Report {
-        summary: summary(&snapshot.lws),
+        summary,
         revision: revision.to_owned(),
         partition: leader_sts.map(|_| snapshot.lws.spec.partition()),
-        surge_eviction: find_true(snapshot.conditions(), SURGE_EVICTION).map(|condition| {
-            let message = reasons::without_scheduler_report(&condition.message);
-            format!("{}: {message}", condition.reason)
-        }),
         reasons: reasons::lws(snapshot),
         max_unavailable_patch: max_unavailable::patch(
             Kind::LeaderWorkerSet,
@@ -299,44 +312,19 @@ fn running_revisions(snapshot: &Snapshot) -> Vec<RunningRevision> {
     revisions
 }
 
-/// Returns the groups that are to be evicted and the temporary groups that replace them, by
-/// `group-index` label. `eviction_surge` is the number of such replacements in the leader
-/// StatefulSet or Deployment.
-fn surge_eviction_roles(
-    snapshot: &Snapshot,
-    eviction_surge: u32,
-) -> BTreeMap<&str, SurgeEvictionRole> {
-    let mut roles = BTreeMap::new();
-    if find_true(snapshot.conditions(), SURGE_EVICTION).is_none() {
-        return roles;
+/// Returns the role that the `replacements` give to the group of `leader`.
+fn surge_eviction_role(
+    replacements: &[Replacement],
+    leader: &str,
+    is_regular: bool,
+) -> Option<SurgeEvictionRole> {
+    let mut entries = replacements.iter();
+    match replacements.iter().find(|it| it.group == leader) {
+        Some(entry) if entry.cause == Cause::Eviction => Some(SurgeEvictionRole::Leaving),
+        Some(_) => Some(SurgeEvictionRole::Returning),
+        None => (!is_regular && entries.any(|it| it.replacement.as_deref() == Some(leader)))
+            .then_some(SurgeEvictionRole::Surge),
     }
-    let index = |pod| label_value(Pod::meta(pod), label::GROUP_INDEX);
-    let mut leaders: Vec<&Pod> = snapshot.pods.iter().filter(|pod| is_leader(pod)).collect();
-    let desired = usize::try_from(snapshot.lws.spec.replicas()).unwrap_or_default();
-    match snapshot.lws.spec.group_identity() {
-        GroupIdentity::Ordinal => {
-            leaders.retain(|leader| index(leader).parse().is_ok_and(|it: usize| it >= desired));
-        }
-        // With `groupIdentity: Hash`, groups have no ordinal, so take the newest groups beyond
-        // `replicas` as the replacements.
-        GroupIdentity::Hash => {
-            leaders.retain(|leader| leader.metadata.deletion_timestamp.is_none());
-            leaders.sort_by_key(|leader| leader.creation_timestamp());
-            leaders.drain(..desired.min(leaders.len()));
-        }
-    }
-    for surge_group in leaders
-        .iter()
-        .take(eviction_surge.try_into().unwrap_or_default())
-    {
-        roles.insert(index(surge_group), SurgeEvictionRole::Surge);
-    }
-    for pod in &snapshot.pods {
-        if state::eviction_requested_at(&Meta::filtered(&pod.metadata)).is_some() {
-            roles.insert(index(pod), SurgeEvictionRole::Leaving);
-        }
-    }
-    roles
 }
 
 /// Pods by their `group-index` label. The key starts with its numeric value to sort the groups.
@@ -381,6 +369,7 @@ fn group(
     mut pods: Vec<&Pod>,
     desired_revision: &str,
     counts: &RestartCounts,
+    replacements: &[Replacement],
 ) -> Group {
     let leader = pods.iter().copied().find(|pod| is_leader(pod));
     let meta = leader.map(|leader| Meta::filtered(&leader.metadata));
@@ -401,6 +390,23 @@ fn group(
     let ignored = IgnoredContainers::of(snapshot.lws.spec.failure_policy.as_ref());
     let cached = pods.iter().filter_map(|pod| reasons::as_cached(pod));
     let ready = cached.filter(|pod| ignored.is_up(pod)).count();
+    // An Ordinal group can have an entry before its leader exists.
+    let name = leader.map_or_else(
+        || format!("{}-{index}", snapshot.lws.name_any()),
+        ResourceExt::name_any,
+    );
+    let is_regular = snapshot.lws.spec.group_identity() == GroupIdentity::Ordinal
+        && index
+            .parse()
+            .is_ok_and(|it: i32| it < snapshot.lws.spec.replicas());
+    let is_waiting = replacements
+        .iter()
+        .any(|it| it.waiting_group() == Some(&name));
+    // The entry of a waiting group already explains its scheduling gate and its missing workers.
+    let is_gated = leader
+        .and_then(reasons::as_cached)
+        .is_some_and(|it| it.is_gated());
+    let is_explained = is_waiting && is_gated;
     Group {
         index: index.to_owned(),
         leader: leader.map(ResourceExt::name_any),
@@ -412,15 +418,19 @@ fn group(
         budget_left: spec
             .max_group_restarts
             .map(|limit| limit.saturating_sub(restarts).max(0)),
-        surge_eviction_role: None,
+        surge_eviction_role: surge_eviction_role(replacements, &name, is_regular),
+        is_waiting,
         is_exhausted: meta.as_ref().is_some_and(state::is_exhausted),
         backoff_seconds: leader.and_then(|leader| backoff(snapshot, leader, restarts)),
-        reasons: if ready < size {
+        reasons: if ready < size && !is_explained {
             reasons::group(snapshot, index, &pods, size)
         } else {
             Vec::new()
         },
-        pods: pods.into_iter().map(|pod| member(snapshot, pod)).collect(),
+        pods: pods
+            .into_iter()
+            .map(|pod| member(snapshot, pod, is_explained))
+            .collect(),
     }
 }
 
@@ -436,7 +446,7 @@ fn backoff(snapshot: &Snapshot, leader: &Pod, restarts: i32) -> Option<u64> {
     Some(left.as_secs().max(1))
 }
 
-fn member(snapshot: &Snapshot, pod: &Pod) -> Member {
+fn member(snapshot: &Snapshot, pod: &Pod, is_explained: bool) -> Member {
     let status = pod.status.clone().unwrap_or_default();
     let containers = status
         .container_statuses
@@ -460,7 +470,7 @@ fn member(snapshot: &Snapshot, pod: &Pod) -> Member {
         age_seconds: created.map_or(0, |created| {
             snapshot.now.duration_since(created.0).as_secs()
         }),
-        reason: if is_ready(pod) {
+        reason: if is_ready(pod) || is_explained {
             None
         } else {
             reasons::pod(snapshot, pod)

@@ -1,4 +1,5 @@
 mod layout;
+mod replacements;
 
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;
@@ -183,12 +184,15 @@ Revision r1, created 90s ago: vllm:1
 fn lists_both_kinds_of_set_with_their_state() {
     let status = json!({"desiredReplicas": 3, "readyReplicas": 2, "state": "NotServing"});
     let ds = json!({"metadata": {"namespace": "demo", "name": "pd"}, "spec": {}, "status": status});
-    let sets = [summary(&healthy().lws), ds_summary(&from_json(ds))];
+    let sets = [
+        summary(&healthy().lws, None, healthy().now),
+        ds_summary(&from_json(ds)),
+    ];
     let expected = "NAMESPACE   NAME      READY   DESIRED   UP-TO-DATE   IDENTITY   STATUS
 demo        llm       1       1         1            Ordinal    Available
 demo        dset/pd   2       3         0            -          NotServing
 ";
-    assert_eq!(render::list(&sets, true, Colors::default()), expected);
+    assert_eq!(render::list(&sets, true, view(false)), expected);
 }
 
 #[test]
@@ -233,43 +237,6 @@ fn explains_a_rejected_template() {
     // The report must not blame the manager for the missing workload.
     snapshot.stateful_sets.clear();
     assert_eq!(texts(&report(&snapshot).reasons), [message]);
-}
-
-#[test]
-fn labels_the_surge_group_and_the_leaving_group_of_a_surge_eviction() {
-    let marked = json!({annotation::EVICTION_REQUESTED: "1970-01-01T00:00:50Z"});
-    let eviction_surge = json!({annotation::SURGE_EVICTION_REPLICAS: "1"});
-    let young = json!({"metadata": {"creationTimestamp": "1970-01-01T00:01:00Z"}});
-    for (identity, [old, other, surge_group]) in [
-        (GroupIdentity::Ordinal, ["0", "1", "2"]),
-        (GroupIdentity::Hash, ["b", "c", "a"]),
-    ] {
-        let mut snapshot = healthy();
-        snapshot.lws.spec.group_identity = Some(identity);
-        snapshot.lws.spec.replicas = Some(2);
-        snapshot.lws.status =
-            from_json(json!({"conditions": [condition("SurgeEviction", "True")]}));
-        snapshot.stateful_sets[0].metadata.annotations = from_json(eviction_surge.clone());
-        snapshot.deployment = from_json(json!({"metadata": {"annotations": eviction_surge}}));
-        snapshot.pods = vec![
-            pod("surge", surge_group, "0", young.clone()),
-            pod(
-                "old",
-                old,
-                "0",
-                json!({"metadata": {"annotations": marked}}),
-            ),
-            pod("other", other, "0", json!({})),
-        ];
-        let text = tree(&report(&snapshot), false);
-        for title in [
-            format!("group {old} (leaving)"),
-            format!("group {other}  "),
-            format!("group {surge_group} (surge)"),
-        ] {
-            assert!(text.contains(&title), "{text}");
-        }
-    }
 }
 
 #[test]
