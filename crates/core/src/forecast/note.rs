@@ -26,9 +26,9 @@ pub enum Note {
     OverridesNotInEffect,
     /// The groups of the manifest do not all fit, although the outcomes assume that they serve.
     GroupsDoNotFit,
-    /// A rollout is in progress, so a drain may get no surge group.
+    /// A rollout is in progress. Unless it is stopped, a drain gets its surge group afterwards.
     RolloutInProgress,
-    /// A surge eviction is in progress, so another drain may get no surge group.
+    /// An eviction waits for its replacement, or an evicted group is starting again.
     SurgeEvictionInProgress,
     /// Only this many of the desired groups are ready. The other groups do not count as serving.
     UnreadyGroups {
@@ -76,7 +76,7 @@ pub(super) fn list(
     }
     if set.is_rolling_out() {
         notes.push(Note::RolloutInProgress);
-    } else if set.has_surge_eviction() {
+    } else if set.is_replacing_group() {
         notes.push(Note::SurgeEvictionInProgress);
     }
     let unready: u64 = set.units.iter().map(|it| set.unready_groups(it)).sum();

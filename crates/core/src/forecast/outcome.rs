@@ -447,13 +447,10 @@ impl<'a> AffectedUnit<'a> {
         // A rollout of a single group can stop the other group at any time, so the groups on the
         // drained nodes may soon be the only ones.
         // Test: `drain_beside_the_surge_group_of_a_rollout_can_stop_the_model`.
-        let is_rolling_out = self.set.is_rolling_out();
-        if is_rolling_out && role_groups == 1 && may_evict_all && !stops_model {
+        if self.set.has_active_rollout() && role_groups == 1 && may_evict_all && !stops_model {
             return PredictedOutcome::MayBeDown;
         }
-        // A drain may get no surge group during a rollout, or if it evicts the surge group of an
-        // earlier eviction. It may instead find a replacement that is already loading.
-        if self.wait_seconds.is_some() && (is_rolling_out || self.set.has_surge_eviction()) {
+        if self.wait_seconds.is_some() && self.has_uncertain_replacement(assumed) {
             return if stops_model {
                 PredictedOutcome::MayBeDown
             } else {
@@ -489,6 +486,22 @@ impl<'a> AffectedUnit<'a> {
         } else {
             PredictedOutcome::Degraded
         }
+    }
+
+    /// Returns whether the load time and the free capacity are not enough to tell if a replacement
+    /// is available before the wait of an eviction ends.
+    // Tests: `drain_gets_a_surge_group_unless_a_rollout_is_active`,
+    // `drain_of_a_surge_group_waits_for_its_index`.
+    fn has_uncertain_replacement(&self, assumed: bool) -> bool {
+        // An active rollout can outlast the wait, and an earlier replacement may never load.
+        if self.set.has_active_rollout() || self.set.is_replacing_group() {
+            return true;
+        }
+        // A stopped rollout may release the nodes of its broken groups.
+        let fits = self.unit.has_uniform_groups() && self.capacity.surge_group.fits(assumed);
+        // A surge group is replaced by its index, whose volume may be tied to a drained node.
+        (self.set.is_rolling_out() && !fits)
+            || (self.set.has_surge_eviction() && self.needs_local_volume())
     }
 
     fn crash(&self) -> PredictedOutcome {

@@ -11,6 +11,7 @@ use lws_api::names::{GROUP_READY, annotation, ds_label, label};
 use serde::Serialize;
 use serde_json::Value;
 
+use super::resources::requests_of;
 use crate::admission::set::lws::{KUEUE_PARENT, KUEUE_QUEUE, startup_probe_seconds};
 use crate::admission::set::overrides;
 use crate::controllers::disaggregatedset::slice::SlicePacing;
@@ -20,7 +21,11 @@ use crate::model::json::{list_at, raw, str_at};
 use crate::model::numbers::{count, unsigned};
 use crate::model::{Ds, Kind, Lws};
 use crate::resources::group_size;
-use crate::status::conditions::UPDATE_IN_PROGRESS;
+use crate::status::conditions::{
+    AVAILABLE, PAUSED, RECONCILING, STALLED, UPDATE_IN_PROGRESS, WAITING_FOR_SURGE_EVICTION,
+};
+use crate::status::progress::DEADLINE_EXCEEDED;
+use crate::status::template_check::TEMPLATE_REJECTED;
 
 /// A set with more groups than this gets no forecast, because the estimate would take too long.
 const MAX_GROUPS: u64 = 10_000;
@@ -308,7 +313,7 @@ impl<'a> Set<'a> {
         (unit.replicas * self.slices).saturating_sub(ready.into())
     }
 
-    /// Returns whether the stored set has begun a rollout that has not finished.
+    /// Returns whether the stored set has a rollout that has not finished, or waits to begin one.
     pub fn is_rolling_out(&self) -> bool {
         let key = if self.subject.kind == Kind::DisaggregatedSet {
             ds_label::REVISION
@@ -327,7 +332,35 @@ impl<'a> Set<'a> {
         self.subject.is_applied
             && (revisions.len() > 1
                 || (has_surge_groups && !self.has_surge_eviction())
-                || true_since(self.subject.object, UPDATE_IN_PROGRESS).is_some())
+                || true_since(self.subject.object, UPDATE_IN_PROGRESS).is_some()
+                || self.has_reason(RECONCILING, WAITING_FOR_SURGE_EVICTION))
+    }
+
+    /// Returns whether a rollout is replacing groups: it is not paused, stalled, rejected or held
+    /// by `partition`.
+    pub fn has_active_rollout(&self) -> bool {
+        let object = self.subject.object;
+        let is_stopped = true_since(object, PAUSED).is_some()
+            || self.has_reason(STALLED, DEADLINE_EXCEEDED)
+            || self.has_reason(STALLED, TEMPLATE_REJECTED)
+            || (self.has_partition && str_at(object, "/status/state") == AVAILABLE);
+        self.is_rolling_out() && !is_stopped
+    }
+
+    fn has_reason(&self, condition: &str, reason: &str) -> bool {
+        let mut conditions = list_at(self.subject.object, "/status/conditions").iter();
+        conditions
+            .any(|it| it["type"] == condition && it["status"] == "True" && it["reason"] == reason)
+    }
+
+    /// Returns whether an eviction already waits for its replacement, or a returning group already
+    /// has nodes. A group that only waits to return does not count.
+    pub fn is_replacing_group(&self) -> bool {
+        let is_affected = |group: &Group<'_>| {
+            annotation_of(group.leader, annotation::EVICTION_REQUESTED).is_some()
+                || (!group.is_ready() && !group.nodes().is_empty())
+        };
+        self.has_surge_eviction() && self.units.iter().flat_map(|it| &it.groups).any(is_affected)
     }
 
     /// Returns whether lws has added a surge group to the stored set for an eviction.
@@ -465,6 +498,20 @@ impl<'a> Unit<'a> {
     pub fn pods(&self) -> impl Iterator<Item = &Value> {
         let worker = (self.workers() > 0).then_some(&self.worker);
         std::iter::once(&self.leader).chain(worker)
+    }
+
+    /// Returns whether every ready group has the size, the requests and the node selector that the
+    /// capacity estimate assumes. The groups of another revision may differ.
+    pub fn has_uniform_groups(&self) -> bool {
+        let is_like = |pod: &Value, other: &Value| {
+            requests_of(pod) == requests_of(other)
+                && raw(pod, "/spec/nodeSelector") == raw(other, "/spec/nodeSelector")
+        };
+        self.groups.iter().filter(|it| it.is_ready()).all(|group| {
+            u64::from(count(group.workers.iter())) == self.workers()
+                && is_like(group.leader, &self.leader)
+                && group.workers.iter().all(|it| is_like(it, &self.worker))
+        })
     }
 
     /// Returns the topology key of exclusive placement, which gives each group its own domain.

@@ -1,5 +1,7 @@
 //! Tests the predictions for sets and clusters that differ from the plain case in one way.
 
+use lws_api::names::annotation;
+
 use super::*;
 use crate::forecast::PredictedOutcome::{
     DownUntilManagerRuns, DownUntilVolumeReturns, MayBeDown, MayShareNode, MayStayDown,
@@ -224,19 +226,81 @@ fn only_ready_groups_count_as_serving() {
     }
 }
 
+/// Returns a status in which each of these conditions is true, with its reason.
+fn status(conditions: &[(&str, &str)]) -> String {
+    let conditions = conditions.iter().map(|(kind, reason)| {
+        json!({
+            "type": kind, "status": "True", "reason": reason, "message": "",
+            "lastTransitionTime": at(0).to_string(),
+        })
+    });
+    format!(
+        "status: {}",
+        json!({"conditions": Vec::from_iter(conditions)})
+    )
+}
+
 #[test]
-fn drain_during_a_rollout_or_a_surge_eviction_may_get_no_surge_group() {
-    for (condition, note) in [
-        ("UpdateInProgress", Note::RolloutInProgress),
-        ("SurgeEviction", Note::SurgeEvictionInProgress),
+fn drain_gets_a_surge_group_unless_a_rollout_is_active() {
+    let rolling = |kind, reason| status(&[("UpdateInProgress", "r"), (kind, reason)]);
+    let partition = "spec: {rolloutStrategy: {rollingUpdateConfiguration: {partition: 1}}}";
+    let smaller = "spec: {leaderWorkerTemplate: {size: 1}}";
+    let at_partition = format!("{partition}, status: {{state: Available}}");
+    for (conditions, patch, free, expected) in [
+        (rolling("Progressing", "r"), "", 2, MayBeDown),
+        (rolling("Progressing", "r"), partition, 2, MayBeDown),
+        (
+            status(&[("Reconciling", "WaitingForSurgeEviction")]),
+            "",
+            2,
+            MayBeDown,
+        ),
+        (rolling("Available", "r"), &at_partition, 2, Serves),
+        (rolling("Paused", "r"), "", 2, Serves),
+        (
+            rolling("Stalled", "ProgressDeadlineExceeded"),
+            "",
+            2,
+            Serves,
+        ),
+        (rolling("Stalled", "TemplateRejected"), "", 2, Serves),
+        (rolling("Paused", "r"), "", 1, MayBeDown),
+        (rolling("Paused", "r"), smaller, 1, MayBeDown),
     ] {
-        let fields =
-            "status: 'True', reason: r, message: m, lastTransitionTime: '2026-01-01T00:00:00Z'";
-        let status = format!("status: {{conditions: [{{type: {condition}, {fields}}}]}}");
-        let found = Fixture::lws(WAIT)
-            .with_nodes(2, "")
-            .patched(&status)
-            .forecast();
-        assert_eq!((found.outcomes.drain, found.notes), (MayBeDown, vec![note]));
+        let fixture = Fixture::lws(WAIT).with_nodes(free, "");
+        let found = fixture.patched(&conditions).patched(patch).forecast();
+        assert_eq!(found.outcomes.drain, expected, "{conditions} {patch}");
+        assert_eq!(found.notes, [Note::RolloutInProgress]);
+    }
+}
+
+#[test]
+fn drain_of_a_surge_group_waits_for_its_index() {
+    for (is_scheduled, is_requested, free, expected) in [
+        (false, false, 2, Serves),
+        (false, false, 0, DownUntilCapacity),
+        (true, false, 0, MayBeDown),
+        (false, true, 2, MayBeDown),
+    ] {
+        // Group 1 is the surge group, and serves in place of group 0.
+        let mut fixture = Fixture::lws(&format!("replicas: 2, {WAIT}"))
+            .with_nodes(free, "")
+            .patched(&status(&[("SurgeEviction", "r")]))
+            .patched("spec: {replicas: 1}");
+        for pod in [0, 1] {
+            fixture.make_unready(pod);
+            if !is_scheduled {
+                fixture.cluster.pods[pod]["spec"]["nodeName"].take();
+                fixture.nodes()[pod]["spec"] = json!({"unschedulable": true});
+            }
+        }
+        if is_requested {
+            let request = json!({annotation::EVICTION_REQUESTED: at(0).to_string()});
+            fixture.cluster.pods[2]["metadata"]["annotations"] = request;
+        }
+        let found = fixture.forecast();
+        let has_note = found.notes.contains(&Note::SurgeEvictionInProgress);
+        assert_eq!(has_note, expected == MayBeDown, "{expected:?}");
+        assert_eq!(found.outcomes.drain, expected);
     }
 }
