@@ -558,6 +558,23 @@ tests:
         description: They occupy nodes but cannot serve. Run `kubectl lws status llm -n ns` for the scheduler's reason.
         runbook_url: docs/troubleshooting/alerts.md#lwspartiallyscheduledgroups
 
+- name: a replacement lacks nodes briefly, and later for most of its wait
+  interval: 1m
+  input_series:
+  - series: 'lws_role_replacements_without_capacity{kind="DisaggregatedSet", namespace="ns", name="llm", role="decode"}'
+    values: 1 1 0x7 1x9 0
+  alert_rule_test:
+  - {eval_time: 1m, alertname: LwsReplacementLacksCapacity, exp_alerts: []}
+  - eval_time: 12m
+    alertname: LwsReplacementLacksCapacity
+    exp_alerts:
+    - exp_labels: {severity: warning, kind: DisaggregatedSet, namespace: ns, name: llm, role: decode}
+      exp_annotations:
+        summary: DisaggregatedSet ns/llm, role decode, lacks nodes or quota to replace a group before its eviction.
+        description: Add capacity for one group, or cancel the drain. Run `kubectl lws status llm -n ns` for the time left.
+        runbook_url: docs/troubleshooting/alerts.md#lwsreplacementlackscapacity
+  - {eval_time: 20m, alertname: LwsReplacementLacksCapacity, exp_alerts: []}
+
 - name: a set lacks its budget briefly, and later for good
   interval: 1m
   input_series:

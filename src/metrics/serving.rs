@@ -4,9 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::ds_label;
 use lws_core::cache::{Cache, Triggers};
 use lws_core::model::serving::scarcest_role;
+use lws_core::model::state::is_requested_by_drain;
+use lws_core::model::state::replacements::{self, Cause};
 use lws_core::model::{Ds, GroupView, Kind, Lws, Members, Meta, ObjectKey, Pod};
 use lws_core::policies::disruption::budget::DISRUPTION_PROTECTED;
 use lws_core::status::conditions::{NODE_LOST, SURGE_EVICTION, find_true};
@@ -115,11 +118,14 @@ struct Unused {
     /// capacity for the others.
     partially_scheduled_groups: i64,
     accelerators: i64,
+    /// The number of waiting evictions whose replacement lacks nodes or quota.
+    replacements_without_capacity: i64,
 }
 
 impl Unused {
     /// Adds the resources of the groups of `lws` that do not serve.
     fn add(&mut self, lws: &Lws, cache: &Cache) {
+        self.replacements_without_capacity += replacements_without_capacity(lws, cache);
         for key in cache.groups_of(lws.key()) {
             let leader = cache.pod(key).filter(|pod| pod.is_leader());
             if leader.is_some_and(|leader| serves(leader, cache)) {
@@ -149,6 +155,29 @@ impl Unused {
     }
 }
 
+/// Counts the waiting evictions of `lws` whose replacement lacks nodes or quota. A group that waits
+/// to return does not count, because a surge group serves in its place.
+fn replacements_without_capacity(lws: &Lws, cache: &Cache) -> i64 {
+    let workload = match lws.spec.group_identity() {
+        GroupIdentity::Ordinal => cache.stateful_set(lws.key()).map(|it| &it.meta),
+        GroupIdentity::Hash => cache.deployment(lws.key()).map(|it| &it.meta),
+    };
+    // An entry outlasts the eviction of a Hash group, and a canceled drain.
+    let is_waiting = |leader: &Arc<Pod>| {
+        let group = cache.members(leader);
+        let is_drained = |pod: &Pod| cache.node(&pod.node).is_none_or(|it| it.is_cordoned);
+        !leader.meta.is_terminating()
+            && (!is_requested_by_drain(&leader.meta) || group.pods().any(is_drained))
+    };
+    let entries = workload.map(replacements::read).unwrap_or_default();
+    entries
+        .iter()
+        .filter(|entry| entry.cause == Cause::Eviction && entry.state.lacks().is_some())
+        .filter_map(|entry| cache.pod(&lws.key().sibling(&entry.group)))
+        .map(|leader| i64::from(is_waiting(leader)))
+        .sum()
+}
+
 fn serves(leader: &Pod, cache: &Cache) -> bool {
     let sts = cache
         .worker_sts_of(leader)
@@ -163,6 +192,7 @@ struct Gauges {
     partially_scheduled: IntGaugeVec,
     idle_accelerators: IntGaugeVec,
     replacement_wait: IntGaugeVec,
+    replacements_without_capacity: IntGaugeVec,
     surge_eviction: IntGaugeVec,
     node_lost: IntGaugeVec,
     unprotected: IntGaugeVec,
@@ -200,6 +230,11 @@ impl Gauges {
                 "The value of disruptionPolicy.waitForReplacementSeconds, or 0 without it",
                 &Role::LABELS,
             )?,
+            replacements_without_capacity: register.gauges(
+                "lws_role_replacements_without_capacity",
+                "Waiting evictions whose replacement group lacks nodes or quota",
+                &Role::LABELS,
+            )?,
             surge_eviction: register.gauges(
                 "lws_set_surge_eviction",
                 "Whether the condition SurgeEviction is True",
@@ -235,6 +270,9 @@ impl Gauges {
         self.idle_accelerators
             .with_label_values(&labels)
             .set(unused.accelerators);
+        self.replacements_without_capacity
+            .with_label_values(&labels)
+            .set(unused.replacements_without_capacity);
     }
 
     /// Sets the gauge to the highest `waitForReplacementSeconds` among the LeaderWorkerSets of

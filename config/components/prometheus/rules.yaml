@@ -166,6 +166,15 @@ spec:
         summary: "The disruptionPolicy of {{ $labels.kind }} {{ $labels.namespace }}/{{ $labels.name }} is not enforced."
         description: A drain can evict all of its groups at once. The condition DisruptionProtected gives the reason.
         runbook_url: docs/troubleshooting/alerts.md#lwsdisruptionunprotected
+    - alert: LwsReplacementLacksCapacity
+      # `for` is far below a typical waitForReplacementSeconds, which leaves time to add nodes.
+      expr: max by (kind, namespace, name, role) (lws_role_replacements_without_capacity) > 0
+      for: 2m
+      labels: {severity: warning}
+      annotations:
+        summary: "{{ $labels.kind }} {{ $labels.namespace }}/{{ $labels.name }}{{ with $labels.role }}, role {{ . }},{{ end }} lacks nodes or quota to replace a group before its eviction."
+        description: Add capacity for one group, or cancel the drain. Run `kubectl lws status {{ $labels.name }} -n {{ $labels.namespace }}` for the time left.
+        runbook_url: docs/troubleshooting/alerts.md#lwsreplacementlackscapacity
     - alert: LwsEvictionsBlocked
       expr: sum by (kind, namespace, name, role) (rate(lws_evictions_refused_total[5m])) > 0
       for: 15m

@@ -1,6 +1,9 @@
 use lws_api::disaggregatedset::DisaggregatedSet;
-use lws_api::names::{annotation, ds_label};
+use lws_api::names::{REPLACEMENT_GATE, annotation, ds_label};
 use lws_core::cache::Change;
+use lws_core::model::state::encode_eviction_request;
+use lws_core::model::state::replacements::{Replacement, State};
+use lws_core::model::wire::{WireDeployment, WireNode, WireStatefulSet};
 use prometheus::Registry;
 use prometheus::proto::MetricFamily;
 use serde_json::{Value, json};
@@ -90,6 +93,85 @@ fn group_is_partially_scheduled_if_a_quota_rejects_its_worker() {
         values(&scraped, "lws_role_partially_scheduled_groups"),
         [1.0]
     );
+}
+
+#[test]
+fn index_behind_its_scheduling_gate_holds_no_capacity() {
+    let set = with_condition(lws("demo", 1), "QuotaExceeded", "True");
+    let mut index = pod("demo", 0, 0, 2);
+    index["spec"]["schedulingGates"] = json!([{"name": REPLACEMENT_GATE}]);
+    let scraped = scrape(&runtime_with(vec![set], vec![index]));
+    for name in [
+        "lws_role_partially_scheduled_groups",
+        "lws_role_idle_accelerators",
+    ] {
+        assert_eq!(values(&scraped, name), [0.0], "{name}");
+    }
+}
+
+#[test]
+fn only_the_replacement_for_a_waiting_eviction_counts_as_lacking_capacity() {
+    let mut drained = running(pod("demo", 0, 0, 1), 1, true);
+    let (key, value) = encode_eviction_request(at(1), true);
+    drained["metadata"]["annotations"][key] = json!(value);
+    let evicted = terminating(drained.clone());
+    for (cause, state, leader, is_cordoned, expected) in [
+        (Cause::Eviction, State::WaitingForNodes, &drained, true, 1.0),
+        (Cause::Eviction, State::WaitingForQuota, &drained, true, 1.0),
+        (Cause::Eviction, State::WaitingForTurn, &drained, true, 0.0),
+        (Cause::Eviction, State::Loading, &drained, true, 0.0),
+        (
+            Cause::Eviction,
+            State::WaitingForNodes,
+            &drained,
+            false,
+            0.0,
+        ),
+        (Cause::Eviction, State::WaitingForNodes, &evicted, true, 0.0),
+        (
+            Cause::Recreation,
+            State::WaitingForNodes,
+            &drained,
+            true,
+            0.0,
+        ),
+    ] {
+        for identity in ["Ordinal", "Hash"] {
+            let mut set = lws("demo", 1);
+            set["spec"]["groupIdentity"] = json!(identity);
+            let shared = runtime_with(vec![set], vec![leader.clone()]);
+            let node = json!({"metadata": {"name": "a"}, "spec": {"unschedulable": is_cordoned}});
+            let node: WireNode = serde_json::from_str(&node.to_string()).unwrap();
+            shared.apply(
+                Kind::Node.into(),
+                Change::Applied(node.into()),
+                Cache::apply_nodes,
+            );
+
+            let entry = Replacement {
+                state,
+                ..Replacement::new("demo-0", cause, at(1))
+            };
+            let (key, value) = replacements::encode(&[entry]);
+            let metadata = json!({"namespace": "ns", "name": "demo", "annotations": {key: value}});
+            let workload = json!({"metadata": metadata, "spec": {"replicas": 2}}).to_string();
+            if identity == "Hash" {
+                let wire: WireDeployment = serde_json::from_str(&workload).unwrap();
+                let change = Change::Applied(wire.into());
+                shared.apply(Kind::Deployment.into(), change, Cache::apply_deployments);
+            } else {
+                let wire: WireStatefulSet = serde_json::from_str(&workload).unwrap();
+                let change = Change::Applied(wire.into());
+                shared.apply(Kind::StatefulSet.into(), change, Cache::apply_stateful_sets);
+            }
+            let found = values(&scrape(&shared), "lws_role_replacements_without_capacity");
+            assert_eq!(
+                found,
+                [expected],
+                "{identity} {cause:?} {state:?} {is_cordoned}"
+            );
+        }
+    }
 }
 
 #[test]
