@@ -4,12 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::ds_label;
 use lws_core::cache::{Cache, Triggers};
 use lws_core::model::serving::scarcest_role;
-use lws_core::model::state::is_requested_by_drain;
-use lws_core::model::state::replacements::{self, Cause};
+use lws_core::model::state::replacements::Cause;
 use lws_core::model::{Ds, GroupView, Kind, Lws, Members, Meta, ObjectKey, Pod};
 use lws_core::policies::disruption::budget::DISRUPTION_PROTECTED;
 use lws_core::status::conditions::{NODE_LOST, SURGE_EVICTION, find_true};
@@ -158,23 +156,13 @@ impl Unused {
 /// Counts the waiting evictions of `lws` whose replacement lacks nodes or quota. A group that waits
 /// to return does not count, because a surge group serves in its place.
 fn replacements_without_capacity(lws: &Lws, cache: &Cache) -> i64 {
-    let workload = match lws.spec.group_identity() {
-        GroupIdentity::Ordinal => cache.stateful_set(lws.key()).map(|it| &it.meta),
-        GroupIdentity::Hash => cache.deployment(lws.key()).map(|it| &it.meta),
-    };
-    // An entry outlasts the eviction of a Hash group, and a canceled drain.
-    let is_waiting = |leader: &Arc<Pod>| {
-        let group = cache.members(leader);
-        let is_drained = |pod: &Pod| cache.node(&pod.node).is_none_or(|it| it.is_cordoned);
-        !leader.meta.is_terminating()
-            && (!is_requested_by_drain(&leader.meta) || group.pods().any(is_drained))
-    };
-    let entries = workload.map(replacements::read).unwrap_or_default();
-    entries
+    cache
+        .replacements_of(lws)
         .iter()
         .filter(|entry| entry.cause == Cause::Eviction && entry.state.lacks().is_some())
         .filter_map(|entry| cache.pod(&lws.key().sibling(&entry.group)))
-        .map(|leader| i64::from(is_waiting(leader)))
+        // An entry outlasts the eviction of a Hash group.
+        .map(|leader| i64::from(!leader.meta.is_terminating()))
         .sum()
 }
 

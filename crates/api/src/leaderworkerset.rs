@@ -604,9 +604,9 @@ pub struct DisruptionPolicy {
     /// replicas (rounded up). Cannot be combined with maxUnavailable.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub min_available: Option<IntOrString>,
-    /// Makes the eviction of a ready group wait up to this many seconds, while a temporary extra
-    /// group (a surge group) starts in its place (alpha extension). Set it above the time to
-    /// provision nodes and load the model, and below the timeout of the drain. If unset, a group is
+    /// Makes the eviction of a ready group wait while an extra group (a surge group) starts in its
+    /// place (alpha extension). The wait ends after this many seconds without progress, so set it
+    /// above the time to provision a node and the time to load the model. If unset, a group is
     /// replaced only after its eviction. With groupIdentity Ordinal, a surge group also stands in
     /// for a group that a stuck pod or a lost node keeps from restarting.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -2,8 +2,8 @@ use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::names::{REPLACEMENT_GATE, annotation, ds_label};
 use lws_core::cache::Change;
 use lws_core::model::state::encode_eviction_request;
-use lws_core::model::state::replacements::{Replacement, State};
-use lws_core::model::wire::{WireDeployment, WireNode, WireStatefulSet};
+use lws_core::model::state::replacements::{self, Replacement, State};
+use lws_core::model::wire::{WireDeployment, WireStatefulSet};
 use prometheus::Registry;
 use prometheus::proto::MetricFamily;
 use serde_json::{Value, json};
@@ -115,39 +115,19 @@ fn only_the_replacement_for_a_waiting_eviction_counts_as_lacking_capacity() {
     let (key, value) = encode_eviction_request(at(1), true);
     drained["metadata"]["annotations"][key] = json!(value);
     let evicted = terminating(drained.clone());
-    for (cause, state, leader, is_cordoned, expected) in [
-        (Cause::Eviction, State::WaitingForNodes, &drained, true, 1.0),
-        (Cause::Eviction, State::WaitingForQuota, &drained, true, 1.0),
-        (Cause::Eviction, State::WaitingForTurn, &drained, true, 0.0),
-        (Cause::Eviction, State::Loading, &drained, true, 0.0),
-        (
-            Cause::Eviction,
-            State::WaitingForNodes,
-            &drained,
-            false,
-            0.0,
-        ),
-        (Cause::Eviction, State::WaitingForNodes, &evicted, true, 0.0),
-        (
-            Cause::Recreation,
-            State::WaitingForNodes,
-            &drained,
-            true,
-            0.0,
-        ),
+    for (cause, state, leader, expected) in [
+        (Cause::Eviction, State::WaitingForNodes, &drained, 1.0),
+        (Cause::Eviction, State::WaitingForQuota, &drained, 1.0),
+        (Cause::Eviction, State::WaitingForTurn, &drained, 0.0),
+        (Cause::Eviction, State::Loading, &drained, 0.0),
+        (Cause::Eviction, State::Canceled, &drained, 0.0),
+        (Cause::Eviction, State::WaitingForNodes, &evicted, 0.0),
+        (Cause::Recreation, State::WaitingForNodes, &drained, 0.0),
     ] {
         for identity in ["Ordinal", "Hash"] {
             let mut set = lws("demo", 1);
             set["spec"]["groupIdentity"] = json!(identity);
             let shared = runtime_with(vec![set], vec![leader.clone()]);
-            let node = json!({"metadata": {"name": "a"}, "spec": {"unschedulable": is_cordoned}});
-            let node: WireNode = serde_json::from_str(&node.to_string()).unwrap();
-            shared.apply(
-                Kind::Node.into(),
-                Change::Applied(node.into()),
-                Cache::apply_nodes,
-            );
-
             let entry = Replacement {
                 state,
                 ..Replacement::new("demo-0", cause, at(1))
@@ -165,11 +145,7 @@ fn only_the_replacement_for_a_waiting_eviction_counts_as_lacking_capacity() {
                 shared.apply(Kind::StatefulSet.into(), change, Cache::apply_stateful_sets);
             }
             let found = values(&scrape(&shared), "lws_role_replacements_without_capacity");
-            assert_eq!(
-                found,
-                [expected],
-                "{identity} {cause:?} {state:?} {is_cordoned}"
-            );
+            assert_eq!(found, [expected], "{identity} {cause:?} {state:?}");
         }
     }
 }

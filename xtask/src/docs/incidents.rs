@@ -11,6 +11,9 @@ const MINUTE: u32 = 4;
 const TOP: u32 = 62;
 const ROW: u32 = 31;
 
+/// The row that sums several models, and so can exceed the observed time.
+const FLEET: &str = "fleet_upgrade";
+
 /// The name of a row, and the seconds lost without and with policies.
 type Row = (String, [u32; 2]);
 
@@ -35,14 +38,14 @@ pub fn chart() -> Result<String> {
             (top + 12, with, CellState::New),
         ] {
             let lost = minutes(seconds);
-            let text = if lost >= observed {
+            let text = if lost >= observed && name != FLEET {
                 format!("still down after {observed}")
             } else if lost == 0 && seconds > 0 {
                 "under 1".to_owned()
             } else {
                 lost.to_string()
             };
-            let width = (MINUTE * lost).max(2);
+            let width = (MINUTE * lost.min(observed)).max(2);
             svg.cell(BARS, y, width, 11, state);
             svg.text(BARS + width + 6, y + 10, &text, "small");
         }
@@ -71,6 +74,7 @@ fn label(name: &str) -> Result<&'static str> {
         "faulty_gpu_ends_leader" => "A worker's faulty GPU crashes the leader",
         "faulty_gpu_hangs_starts" => "A faulty GPU hangs each start",
         "faulty_gpu_hangs_later" => "A faulty GPU hangs each ready group",
+        FLEET => "A pool upgrade, summed over four models",
         _ => bail!("the incident {name} has no label"),
     })
 }

@@ -199,7 +199,16 @@ impl<'a> WaitingRevision<'a> {
     fn all(set: &'a Lws, cache: &Cache) -> Vec<Self> {
         let shortages = Shortages::observe(set, cache);
         let mut by_revision: BTreeMap<&str, Vec<&Shortage>> = BTreeMap::new();
-        for shortage in &shortages.groups {
+        // A returning index claims no capacity, because a surge group stands in for it. It would
+        // release the capacity again to the group that it has taken it from.
+        // Test: `returning_index_takes_no_nodes_from_a_new_revision`.
+        let entries = cache.replacements_of(set);
+        let is_returning = |shortage: &&Shortage| {
+            let name = &*shortage.members.leader.key().name;
+            let mut entries = entries.iter();
+            entries.any(|it| it.group == name && it.extra_group() == Some(name))
+        };
+        for shortage in shortages.groups.iter().filter(|it| !is_returning(it)) {
             let revision = shortage.members.leader.meta.label(label::REVISION);
             by_revision.entry(revision).or_default().push(shortage);
         }

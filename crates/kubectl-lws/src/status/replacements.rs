@@ -34,9 +34,7 @@ pub fn condition(set: &LeaderWorkerSet) -> Option<&Condition> {
 }
 
 /// Returns the replacements of `set`, whose leader StatefulSet or Deployment is among `workloads`.
-///
-/// Returns none without the condition `SurgeEviction`, because the entry of a canceled drain stays
-/// until the eviction request expires.
+/// Omits a canceled drain, whose entry stays until the eviction request expires.
 pub fn read<'a>(
     set: &LeaderWorkerSet,
     workloads: impl IntoIterator<Item = &'a ObjectMeta>,
@@ -51,7 +49,8 @@ pub fn read<'a>(
     let entries = workloads
         .into_iter()
         .filter(|workload| is_controlled_by(workload, &set.metadata))
-        .flat_map(|workload| replacements::read(&Meta::filtered(workload)));
+        .flat_map(|workload| replacements::read(&Meta::filtered(workload)))
+        .filter(|entry| entry.state != State::Canceled);
     Vec::from_iter(entries.map(|entry| {
         let is_timed = entry.cause == Cause::Eviction && entry.state != State::Available;
         let left = entry.wait_end(wait).duration_since(now);
@@ -94,7 +93,7 @@ impl Replacement {
             State::WaitingForNodes => "nodes",
             State::WaitingForQuota => "quota",
             State::Loading => "the load",
-            State::Available => "nothing",
+            State::Available | State::Canceled => "nothing",
         };
         let (group, is_eviction) = (&self.group, self.cause == Cause::Eviction);
         let subject = if is_eviction { "eviction" } else { "return" };

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use lws_api::names::ds_label;
+use lws_core::model::state::replacements::{self, Cause};
 
 use super::experiment::{Experiment, Incident, Outcome, WAIT};
 use super::prelude::*;
@@ -213,11 +214,21 @@ fn each_role_keeps_serving(groups: i64) -> impl Check {
     }
 }
 
-/// Checks the highest number of surge groups for evictions that a leader workload had.
+/// Checks the highest number of surge groups that the evictions of one set waited for at once. An
+/// Ordinal set also keeps a surge group for each evicted index that has yet to return.
 fn max_eviction_surge(expected: i64) -> impl Check {
     move |world: &World| {
-        let log = world.store.log().iter();
-        let counts = log.map(|it| eviction_surge(&it.object));
+        let counts = world.store.log().iter().map(|commit| {
+            let entries =
+                replacements::parse(annotation(&commit.object, annotations::REPLACEMENTS));
+            let returning = entries.iter().filter(|it| it.cause != Cause::Eviction);
+            let awaited =
+                entries.iter().filter(|it| it.replacement.is_some()).count() - returning.count();
+            match commit.key.kind {
+                Kind::StatefulSet => awaited as i64,
+                _ => eviction_surge(&commit.object),
+            }
+        });
         equal("most surge groups", counts.max(), Some(expected))
     }
 }

@@ -26,7 +26,7 @@ impl StopCause {
     pub(super) fn assess(context: &LwsContext<'_>, new: NewGroups, now: Timestamp) -> Option<Self> {
         let (lws, key) = (context.lws, &context.revision.key);
         let set = &context.snapshot.surge_evictions;
-        // Test: `drain_during_a_failing_rollout_gets_an_old_surge_group`.
+        // Test: `pause_while_a_drain_waits_beside_a_mistyped_tag`.
         let is_replacing = lws.is_failing(key)
             && !lws.was_ever_available(key)
             && set.needs_surge_group(now)

@@ -175,6 +175,10 @@ const CAUSES: &[Causes] = &[
                 "BlocksRollout",
                 "Replaces an unready old group out of order",
             ),
+            (
+                "ExtraGroup",
+                "Recreates a surge group or a returning group to free its nodes",
+            ),
             ("ScaledDown", "Deletes a scaled-down group"),
             ("QuotaNeeded", "Deletes a leader that has not started"),
             ("Unreachable", "Force-deletes a pod on an unreachable node"),
@@ -259,6 +263,7 @@ const CAUSES: &[Causes] = &[
         rows: &[
             ("Paused", "Scales the old revision"),
             ("DeadlineExceeded", "Scales the old revision"),
+            ("ReplacingGroup", "Adds a surge group for an eviction"),
         ],
         without_row: "",
     },

@@ -307,6 +307,12 @@ impl SurgeEvictions {
         ))
     }
 
+    /// Returns the time from which a surge group is not expected to start, because its revision has
+    /// been failing for a minute.
+    fn given_up_at(&self) -> Option<Timestamp> {
+        self.failing_since.map(|it| after(it, ROLLOUT_TOLERANCE))
+    }
+
     /// Returns the delay until the next check, if a rollout must not begin yet because a group is
     /// being replaced. The rollout would remove the surge group. If a bad revision then took that
     /// group's nodes, the evicted group could not be scheduled again.
@@ -317,7 +323,7 @@ impl SurgeEvictions {
     // `bad_rollout_begins_after_the_surge_eviction`,
     // `fix_replaces_a_surge_group_that_cannot_start`.
     pub(crate) fn rollout_wait(&self, is_stalled: bool, now: Timestamp) -> Option<Duration> {
-        let gives_up_at = self.failing_since.map(|it| after(it, ROLLOUT_TOLERANCE));
+        let gives_up_at = self.given_up_at();
         if self.eviction_surge == 0
             || gives_up_at.is_some_and(|time| time <= now)
             || (is_stalled && !self.is_beside_failed_rollout)

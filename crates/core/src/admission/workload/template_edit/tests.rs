@@ -399,3 +399,26 @@ fn child_is_not_restarted_if_its_limits_miss_a_limit_of_its_set() {
         assert_eq!(update(&new, &old, FIELD_MANAGER).validate_lws(), Ok(()));
     }
 }
+
+#[test]
+fn only_the_controller_writes_the_replacements() {
+    let with = |workload: &Value, value: Option<&str>| {
+        let annotations = json!({annotation::REPLACEMENTS: value});
+        let patch = json!({"metadata": {"annotations": annotations}});
+        merged(workload.clone(), &patch)
+    };
+    let labels = json!({"metadata": {"labels": {label::NAME: "llm"}}});
+    for unlabeled in [stateful_set("LeaderWorkerSet"), leader_deployment()] {
+        let managed = merged(unlabeled.clone(), &labels);
+        for (old, stored, field_manager, expected) in [
+            (&managed, Some("stored"), FIELD_MANAGER, Some("submitted")),
+            (&managed, Some("stored"), OTHER, Some("stored")),
+            (&managed, None, OTHER, None),
+            (&unlabeled, Some("submitted"), OTHER, None),
+        ] {
+            let new = with(&managed, Some("submitted"));
+            let admitted = admit(new, &with(old, stored), field_manager);
+            assert_eq!(admitted, Ok(with(&managed, expected)), "{stored:?}");
+        }
+    }
+}

@@ -13,6 +13,7 @@ use crate::cache::{Cache, Triggers};
 use crate::controllers::capacity;
 use crate::controllers::leaderworkerset::observe;
 use crate::controllers::leaderworkerset::tests::fixture::reconcile;
+use crate::model::state::replacements::{self, Cause, Replacement, State};
 use crate::model::{Lws, Pod};
 use crate::plan::Plan;
 use crate::resources::revision::revision_data;
@@ -649,6 +650,27 @@ fn revision_that_cannot_serve_is_reclaimed_at_once_only_for_one_that_was_availab
         assert!(namespace.reconcile(START + 14).is_empty(), "{bad} {good}");
         let expected: &[&str] = if reclaims { &["bad-0"] } else { &[] };
         assert_eq!(namespace.reconcile(START + 15), expected, "{bad} {good}");
+    }
+}
+
+#[test]
+fn returning_index_takes_no_nodes_from_a_new_revision() {
+    for (state, expected) in [
+        (State::WaitingForNodes, &[][..]),
+        (State::Needed, &["new-0"]),
+    ] {
+        let child = |name| role(set(name)).label(ds_label::REVISION, name);
+        let old = child("old").status(json!({"everAvailableRevisions": ["r"]}));
+        let mut namespace = Namespace::of(child("new"), &[2]).and(old, &[0]);
+        let entry = Replacement {
+            state,
+            ..Replacement::new("old-0", Cause::Recreation, at(START))
+        };
+        let (key, value) = replacements::encode(&[entry]);
+        namespace
+            .cache
+            .put(leader_sts("old").annotation(key, value));
+        assert_eq!(namespace.reconcile(START + 15), expected, "{state:?}");
     }
 }
 

@@ -243,7 +243,7 @@ impl<'a> HashRollout<'a> {
 }
 
 /// Decides the replacements while a stopped rollout has groups of several revisions.
-// Test: `replacement_in_a_stopped_rollout_gets_a_revision_that_serves`.
+// Test: `drain_of_the_old_group_of_a_paused_rollout`.
 fn beside_two_revisions<'a>(
     context: &LwsContext<'a>,
     now: Timestamp,

@@ -193,7 +193,8 @@ fn ordinal_surge_group_stays_while_it_serves_or_the_index_may_still_start() {
         (1, 1, "exhausted ready", 1, 1),
         (1, 1, "exhausted loading", 1, 0),
         (1, 1, "just-ready ready", 1, 0),
-        (1, 1, "evicted@-100 pending", 0, 0),
+        // The evicted leader is stuck by then.
+        (1, 1, "evicted@-100 pending", 0, 1),
         (1, 1, "ready ready", 0, 0),
         (1, 1, "ready@-200 ready", 0, 0),
         // A scale-down removes the last group.
@@ -453,8 +454,8 @@ fn drain_without_capacity_is_reported_with_its_cost() {
 fn eviction_that_waits_beside_a_serving_surge_group_names_the_missing_group() {
     let remedy = "A surge group serves, because group demo-1 has no nodes. Add nodes";
     for (replicas, groups, state, has_remedy) in [
-        (2, "ready@0 unschedulable ready", "Unschedulable", true),
-        (2, "ready@-100 unschedulable ready", "Unschedulable", true),
+        (2, "ready@0 returning ready", "Unschedulable", true),
+        (2, "ready@-100 returning ready", "Unschedulable", true),
         // The surge group itself is drained.
         (2, "ready unschedulable ready@0", "Unschedulable", true),
         // No eviction waits, or the group is about to return.

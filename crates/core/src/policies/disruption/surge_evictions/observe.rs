@@ -11,7 +11,6 @@ use super::{ObservedGroup, SurgeEvictions};
 use crate::cache::{Cache, RoleScope};
 use crate::model::identity::parse_ordinal;
 use crate::model::numbers::{count, unsigned};
-use crate::model::state::replacements;
 use crate::model::{IgnoredContainers, Kind, Lws, Members, Placement, Pod, state};
 use crate::policies::capacity::{self, Shortages, StableRevision, has_unusable_role};
 use crate::policies::disruption::groups::{
@@ -31,7 +30,7 @@ impl SurgeEvictions {
             return Self::default();
         }
         let desired = unsigned(lws.spec.replicas());
-        let stored = workload.map(replacements::read).unwrap_or_default();
+        let stored = cache.replacements_of(lws);
         let sts = cache.stateful_set(lws.key());
         let replicas = sts.map_or(0, |it| unsigned(it.replicas)).max(desired);
         let groups: Vec<_> = cache

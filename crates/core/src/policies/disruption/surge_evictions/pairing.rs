@@ -153,9 +153,14 @@ impl SurgeEvictions {
     fn surge_groups(&self, rollout: RolloutFacts, now: Timestamp) -> VecDeque<&ObservedGroup> {
         // A group of a stopped rollout replaces nothing until its revision is known to work.
         // Test: `surge_group_of_a_stopped_rollout_replaces_a_group_only_if_its_revision_serves`.
+        // Nor does a group that cannot start keep its nodes from a rollout, which may be the fix.
+        // Test: `fix_replaces_a_surge_group_that_cannot_start`.
+        let cannot_start = rollout.phase == RolloutPhase::Pending
+            && self.given_up_at().is_some_and(|time| time <= now);
         let live = self.groups.iter().filter(|it| {
             !it.leader.meta.is_terminating()
                 && !it.leader.is_terminal()
+                && (!cannot_start || it.may_serve(now))
                 && (rollout.surge_groups == 0 || it.has_proven_revision)
         });
         let mut groups = Vec::from_iter(live);
@@ -170,7 +175,16 @@ impl SurgeEvictions {
                 let recorded = BTreeSet::from_iter(
                     waiting.filter_map(|it| self.entry(it.name())?.replacement.as_deref()),
                 );
-                let surplus = count(groups.iter()).saturating_sub(self.desired);
+                // A group that has exceeded `maxGroupRestarts` keeps its replica, and the leader
+                // that the ReplicaSet creates for it keeps its scheduling gate.
+                let stopped = count(self.groups.iter().filter(|it| it.leader.is_exhausted()));
+                for _ in 0..stopped {
+                    if let Some(position) = groups.iter().position(|it| it.leader.is_gated()) {
+                        groups.swap_remove(position);
+                    }
+                }
+                let regular = self.desired.saturating_sub(stopped);
+                let surplus = count(groups.iter()).saturating_sub(regular);
                 groups.sort_by_key(|it| {
                     let youth = Reverse(it.leader.meta.creation_timestamp);
                     let is_started = !it.leader.is_gated();

@@ -15,7 +15,7 @@ use lws_api::names::label;
 
 use crate::cache::Cache;
 use crate::model::numbers::count;
-use crate::model::state::replacements::{self, Cause, Milestone, Replacement, State};
+use crate::model::state::replacements::{Cause, Milestone, Replacement, State};
 use crate::model::{Lws, Members, ObjectKey, Pod};
 use crate::policies::capacity::{Lack, Pool, SETTLE_TIME, Shortage, Shortages};
 use crate::resources::group_size;
@@ -79,7 +79,7 @@ pub struct Queue {
 
 impl Queue {
     pub(crate) fn observe(lws: &Lws, cache: &Cache) -> Self {
-        let own = stored_entries(lws, cache);
+        let own = cache.replacements_of(lws);
         let Some(wait) = lws.replacement_wait().filter(|_| !own.is_empty()) else {
             return Self::default();
         };
@@ -268,7 +268,7 @@ struct Observer<'a> {
 
 impl Observer<'_> {
     fn contenders(&self) -> Vec<Contender> {
-        let entries = stored_entries(self.set, self.cache);
+        let entries = self.cache.replacements_of(self.set);
         let pod = |name: &str| self.cache.pod(&self.set.key().sibling(name));
         let mut contenders = Vec::new();
         for entry in &entries {
@@ -330,11 +330,6 @@ impl Observer<'_> {
             pool: self.pool.clone(),
         }
     }
-}
-
-fn stored_entries(lws: &Lws, cache: &Cache) -> Vec<Replacement> {
-    let workload = cache.leader_workload(lws);
-    workload.map(replacements::read).unwrap_or_default()
 }
 
 /// Returns how many devices a leader and a worker request. If neither requests any, each pod counts

@@ -30,26 +30,34 @@ pub(crate) fn with_surge_eviction(replicas: u32) -> Builder<Lws> {
 /// Caches `set` with a leader for each word of `groups`, oldest first. A word is a state,
 /// optionally with the second of an eviction request: `ready@-30` was requested 30 seconds ago. An
 /// `unready` leader has been unready for long, and a `loading` one was created 99 seconds ago. A
-/// `drained` one is ready, on a cordoned node.
+/// `drained` one is ready, on a cordoned node. A `returning` one was evicted, and is unschedulable.
 ///
 /// The workload has an entry for each request, without a replacement.
 pub(crate) fn cluster(set: &Lws, eviction_surge: u32, groups: &str) -> Cache {
     let mut cache = Cache::default();
     cache.put(set.clone());
     cache.put(node("cordoned").spec(json!({"unschedulable": true})));
+    if !groups.is_empty() {
+        cache.put(node("n"));
+    }
     let (mut leaders, mut entries) = (Vec::new(), Vec::new());
     for (index, word) in (0_i64..).zip(groups.split_whitespace()) {
         let (state, mark) = word.split_once('@').unwrap_or((word, ""));
         let mut pod = leader("demo", index).size(1).created_at(at(index - 900));
+        let name = format!("demo-{index}");
+        if state == "returning" {
+            entries.push(Replacement::new(&name, Cause::Recreation, at(-200)));
+        }
         if let Ok(second) = mark.parse() {
             pod = pod.annotation(annotation::EVICTION_REQUESTED, at(second));
-            let name = format!("demo-{index}");
             entries.push(Replacement::new(&name, Cause::Eviction, at(second)));
         }
         let pod = match state {
             "pending" => pod,
             "gated" => pod.gated(),
-            "unschedulable" => pod.condition(scheduled("False", "Unschedulable", -100)),
+            "unschedulable" | "returning" => {
+                pod.condition(scheduled("False", "Unschedulable", -100))
+            }
             "just-unschedulable" => pod.condition(scheduled("False", "Unschedulable", -99)),
             "loading" => pod.on_node("n").created_at(at(-99)),
             "loading-long" => pod.on_node("n").created_at(at(-500)),
@@ -167,6 +175,7 @@ fn group_waits_until_its_replacement_is_available_or_the_wait_is_over() {
         (2, "ready@0 evicted@-1 ready ready", Some(Replaced)),
         // The surge group replaces the evicted group, and not one that was down before.
         (1, "ready@0 unready ready", Some(Replaced)),
+        (1, "ready@0 exhausted ready", Some(Replaced)),
     ] {
         for identity in ["Ordinal", "Hash"] {
             let spec = json!({"groupIdentity": identity, "minReadySeconds": 10});

@@ -190,6 +190,11 @@ mod tests {
     impl Stopped<'_> {
         /// Returns the next `(replicas, partition)`.
         fn step(&self, template_changed: bool) -> (u32, u32) {
+            self.step_with_replacements(0, template_changed)
+        }
+
+        /// Returns the next `(replicas, partition)` if replacements need this many `replicas`.
+        fn step_with_replacements(&self, replicas: u32, template_changed: bool) -> (u32, u32) {
             let limits = RolloutLimits {
                 max_surge: self.max_surge,
                 ..limits_for(self.desired[1])
@@ -211,7 +216,29 @@ mod tests {
                 })
                 .collect();
             let step = next_step(limits, current, template_changed, &groups);
+            let step =
+                with_replacements(step, replicas, limits, current, template_changed, &groups);
             (step.replicas, step.partition)
+        }
+    }
+
+    #[test]
+    fn replacement_in_a_stopped_rollout_gets_a_revision_that_serves() {
+        for (groups, partition, template_changed, expected, case) in [
+            ("On", 1, false, (3, 3), "only the old revision serves"),
+            ("ON", 1, false, (3, 3), "both revisions serve"),
+            ("oN", 1, false, (3, 1), "only the new one serves"),
+            ("oN", 1, true, (3, 3), "the newest template is untried"),
+            ("OON", 2, false, (3, 2), "the rollout has a surge group"),
+        ] {
+            let stopped = Stopped {
+                groups,
+                partition,
+                desired: [2, 2],
+                max_surge: 1,
+            };
+            let step = stopped.step_with_replacements(3, template_changed);
+            assert_eq!(step, expected, "{case}");
         }
     }
 

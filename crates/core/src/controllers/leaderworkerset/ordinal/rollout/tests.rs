@@ -132,6 +132,26 @@ fn states(groups: &str) -> GroupStates {
 }
 
 #[test]
+fn rollout_keeps_the_replacements_that_its_limits_need() {
+    for (groups, eviction_surge, expected) in [
+        // Both indexes lack nodes, and surge groups serve in their place.
+        ("ooOO", 2, 4),
+        ("ooOO", 0, 3),
+    ] {
+        let current = StsState {
+            replicas: 4,
+            partition: 0,
+            desired_replicas: 2,
+            eviction_surge,
+            ..StsState::default()
+        };
+        let limits = config(2, 0, 1).limits();
+        let step = next_step(limits, Some(current), true, &states(groups));
+        assert_eq!(step.replicas, expected, "{groups} {eviction_surge}");
+    }
+}
+
+#[test]
 fn replaces_one_group_at_a_time() {
     config(4, 1, 0)
         .created((4, 0))

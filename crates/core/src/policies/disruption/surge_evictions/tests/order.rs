@@ -115,6 +115,10 @@ impl Tenant {
                 'g' => pod.gated(),
                 _ => pod,
             };
+            let pod = match rank {
+                0 => pod.controlled_by("StatefulSet", "demo", "demo-sts"),
+                _ => pod,
+            };
             let pod = pod.namespace(namespace).size(size).revision("v1");
             cache.put(
                 pod.created_at(at(-5))
@@ -373,15 +377,6 @@ fn index_starts_at_once_unless_its_surge_group_can_stand_in() {
         );
     }
     let (set, mut cache) = fleet(&returning("g-"), &[replacing(-1, "uu")]);
-    cache.put(
-        worker("demo", 1, 1)
-            .namespace("own")
-            .on_node("own-1-1")
-            .phase("Failed"),
-    );
-    let next = decided(&set, &cache, NOW);
-    assert_eq!(
-        (next.entries[0].state, next.gated.len()),
-        (State::Needed, 0)
-    );
+    cache.put(worker("demo", 1, 1).namespace("own").size(2));
+    assert_eq!(decided(&set, &cache, NOW), Replacements::default());
 }
