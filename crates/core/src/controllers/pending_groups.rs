@@ -12,7 +12,8 @@ use crate::cache::Cache;
 use crate::model::state::reclaims;
 use crate::model::{Lws, Members, Pod, Revision, was_applied_after_failure};
 use crate::policies::capacity::{
-    CapacityDemand, Lack, NonServingGroup, Shortage, Shortages, has_unusable_role, is_stalled,
+    CapacityDemand, Lack, NonServingGroup, Shortage, Shortages, has_served, has_unusable_role,
+    is_stalled,
 };
 use crate::resources::affinity::colocation_topology;
 use crate::resources::requests::devices;
@@ -170,7 +171,10 @@ pub fn reclaimable(lws: &Lws, cache: &Cache) -> Vec<(Members, Arc<str>)> {
         let may_still_start = !is_stalled && !lws.is_failing(key);
         let comes_first = |other: &&WaitingRevision<'_>| {
             let revision = RevisionOf::new(other.set, &other.key, cache);
+            // A returning group would release the capacity again to a revision that has served.
+            // Test: `returning_index_takes_nodes_only_from_a_revision_that_never_served`.
             let has_priority = other.set.was_ever_available(&other.key)
+                && !(other.is_returning && has_served(lws, key, cache))
                 && !(may_still_start
                     && was_applied_after_failure(own.applied, other.set.failing_since(&other.key)));
             // Never take a group's capacity for another role of the same revision, because the
@@ -189,6 +193,8 @@ pub fn reclaimable(lws: &Lws, cache: &Cache) -> Vec<(Members, Arc<str>)> {
 struct WaitingRevision<'a> {
     set: &'a Lws,
     key: String,
+    /// Whether the groups are evicted Ordinal groups for which surge groups stand in.
+    is_returning: bool,
     /// The name of one waiting leader, or of the set if a quota rejects the creation of its
     /// leaders.
     name: Arc<str>,
@@ -198,35 +204,33 @@ struct WaitingRevision<'a> {
 impl<'a> WaitingRevision<'a> {
     fn all(set: &'a Lws, cache: &Cache) -> Vec<Self> {
         let shortages = Shortages::observe(set, cache);
-        let mut by_revision: BTreeMap<&str, Vec<&Shortage>> = BTreeMap::new();
-        // A returning index claims no capacity, because a surge group stands in for it. It would
-        // release the capacity again to the group that it has taken it from.
-        // Test: `returning_index_takes_no_nodes_from_a_new_revision`.
+        let mut by_revision: BTreeMap<(&str, bool), Vec<&Shortage>> = BTreeMap::new();
         let entries = cache.replacements_of(set);
-        let is_returning = |shortage: &&Shortage| {
-            let name = &*shortage.members.leader.key().name;
-            let mut entries = entries.iter();
-            entries.any(|it| it.group == name && it.extra_group() == Some(name))
-        };
-        for shortage in shortages.groups.iter().filter(|it| !is_returning(it)) {
-            let revision = shortage.members.leader.meta.label(label::REVISION);
-            by_revision.entry(revision).or_default().push(shortage);
+        for shortage in &shortages.groups {
+            let leader = &shortage.members.leader.meta;
+            let name = &*leader.key.name;
+            let is_returning = entries
+                .iter()
+                .any(|it| it.group == name && it.extra_group() == Some(name));
+            let key = (leader.label(label::REVISION), is_returning);
+            by_revision.entry(key).or_default().push(shortage);
         }
         // If a quota rejects a leader pod, the pod does not exist, so its revision is unknown.
         // Assume that every revision that has ever been available is waiting for quota.
         // Test: `group_that_cannot_serve_gives_its_quota_to_a_rejected_leader`.
         if set.exceeds_quota() && cache.lacks_leaders(set) {
             for revision in &set.status.ever_available_revisions {
-                by_revision.entry(revision).or_default();
+                by_revision.entry((revision, false)).or_default();
             }
         }
         let revisions: Vec<_> = cache.revisions_of(set.key()).cloned().collect();
-        let observe = |(key, waiting): (&str, Vec<&Shortage>)| {
+        let observe = |((key, is_returning), waiting): ((&str, bool), Vec<&Shortage>)| {
             let spec = restore(set, by_key(&revisions, &set.meta.uid, key)?).ok()?;
             let first = waiting.first().map(|group| group.members.leader.key());
             Some(Self {
                 set,
                 key: key.to_owned(),
+                is_returning,
                 name: first.unwrap_or(set.key()).name.clone(),
                 capacity: CapacityDemand::new(&waiting, &spec.leader_worker_template, set, cache),
             })

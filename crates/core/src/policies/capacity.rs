@@ -24,8 +24,8 @@ pub use self::pool::{Pool, competing_peers};
 pub use self::precedence::{CapacityDemand, NonServingGroup, cannot_serve};
 pub use self::shortage::{Lack, Shortage, Shortages, UnscheduledRole};
 pub use self::stable::{
-    StableRevision, follows_failure_of, has_unusable_role, is_stalled, old_group_lacks_capacity_at,
-    protects_old_groups,
+    StableRevision, follows_failure_of, has_served, has_unusable_role, is_stalled,
+    old_group_lacks_capacity_at, protects_old_groups,
 };
 
 /// How long lws waits for the scheduler to use free capacity. By default, kube-scheduler retries a

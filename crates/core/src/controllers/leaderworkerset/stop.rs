@@ -26,11 +26,16 @@ impl StopCause {
     pub(super) fn assess(context: &LwsContext<'_>, new: NewGroups, now: Timestamp) -> Option<Self> {
         let (lws, key) = (context.lws, &context.revision.key);
         let set = &context.snapshot.surge_evictions;
-        // Test: `pause_while_a_drain_waits_beside_a_mistyped_tag`.
+        // If the new revision is failing, an eviction gets a surge group of the old one, unless
+        // that failed first.
+        // Tests: `pause_while_a_drain_waits_beside_a_mistyped_tag`,
+        // `fix_that_fails_one_pull_replaces_a_surge_group_that_cannot_start`.
         let is_replacing = lws.is_failing(key)
             && !lws.was_ever_available(key)
             && set.needs_surge_group(now)
-            && set.available(now).next().is_some()
+            && set
+                .available(now)
+                .any(|it| !context.snapshot.may_fix(key, &it.leader))
             && context.limits.desired_replicas > 0;
         Self::by_user_or_deadline(context, new, now)
             .or(is_replacing.then_some(Self::ReplacingGroup))

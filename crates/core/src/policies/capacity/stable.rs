@@ -317,6 +317,12 @@ fn stable_roles<'a>(child: &'a Lws, cache: &'a Cache) -> impl Iterator<Item = &'
     })
 }
 
+/// Returns whether the revision `key` of `lws` has been available, and so has every role that it
+/// needs.
+pub fn has_served(lws: &Lws, key: &str, cache: &Cache) -> bool {
+    lws.was_ever_available(key) && required_roles(lws, cache).all(Lws::was_role_ever_available)
+}
+
 /// Lists the roles that `child` needs in order to serve: the LeaderWorkerSets with its slice and
 /// revision. Omits roles that are meant to have no replicas.
 pub(super) fn required_roles<'a>(

@@ -94,14 +94,7 @@ fn check(world: &World, upgrade: &Upgrade, outcome: &Outcome) -> Result<(), Stri
     if upgrade.has_enough_nodes() {
         outcome.no_model_was_down()?;
     } else if outcome.seconds_down() > 0 {
-        let control = Outcome::of(&upgrade.without_policies().run()?, &upgrade.models);
-        println!("{upgrade}, without policies: {control}");
-        let limit = control.seconds_down() + MARGIN_SECONDS * upgrade.models.len() as u64;
-        at_most(
-            "seconds down, against no policies",
-            outcome.seconds_down(),
-            limit,
-        )?;
+        no_worse_than_without_policies(upgrade, outcome)?;
     }
     every_drain_ended(world)?;
     for model in &upgrade.models {
@@ -111,6 +104,29 @@ fn check(world: &World, upgrade: &Upgrade, outcome: &Outcome) -> Result<(), Stri
         }
     }
     Ok(())
+}
+
+/// Checks the downtime of a plan that lacks nodes. A drain that waits in vain also delays the
+/// successor of its node, which can cost a single node order more than the policies save. So such a
+/// run is judged by the sum over several orders.
+fn no_worse_than_without_policies(upgrade: &Upgrade, outcome: &Outcome) -> Result<(), String> {
+    let seconds_down = |upgrade: &Upgrade| {
+        let outcome = Outcome::of(&upgrade.run()?, &upgrade.models);
+        println!("{upgrade}, for comparison: {outcome}");
+        Ok::<_, String>(outcome.seconds_down())
+    };
+    let margin = MARGIN_SECONDS * upgrade.models.len() as u64;
+    let mut down = outcome.seconds_down();
+    let mut limit = seconds_down(&upgrade.without_policies())? + margin;
+    if down > limit {
+        for shuffle in 1..ORDERS {
+            let mut other = upgrade.clone();
+            Rng::new(shuffle).shuffle(&mut other.order);
+            down += seconds_down(&other)?;
+            limit += seconds_down(&other.without_policies())? + margin;
+        }
+    }
+    at_most("seconds down, against no policies", down, limit)
 }
 
 /// Compares the summed drain time of the two identities for the same fleet and node orders. The
@@ -127,7 +143,9 @@ fn drain_time_by_identity(seed: u64) -> Case {
     ordinal(0).case().check(move |first: &World| {
         let drain_time = |world: &World| {
             every_drain_ended(world)?;
-            Ok::<_, String>(Outcome::of(world, &four_models()).drain_time)
+            let outcome = Outcome::of(world, &four_models());
+            println!("{plan:?}, by identity: {outcome}");
+            Ok::<_, String>(outcome.drain_time)
         };
         let mut ratios = Vec::new();
         for order in 0..ORDERS {

@@ -654,14 +654,23 @@ fn revision_that_cannot_serve_is_reclaimed_at_once_only_for_one_that_was_availab
 }
 
 #[test]
-fn returning_index_takes_no_nodes_from_a_new_revision() {
-    for (state, expected) in [
-        (State::WaitingForNodes, &[][..]),
-        (State::Needed, &["new-0"]),
+fn returning_index_takes_nodes_only_from_a_revision_that_never_served() {
+    for (state, served, expected) in [
+        (State::WaitingForNodes, &[][..], &["new-0"][..]),
+        (State::WaitingForNodes, &["r"], &[]),
+        (State::Needed, &["r"], &["new-0"]),
     ] {
-        let child = |name| role(set(name)).label(ds_label::REVISION, name);
-        let old = child("old").status(json!({"everAvailableRevisions": ["r"]}));
-        let mut namespace = Namespace::of(child("new"), &[2]).and(old, &[0]);
+        let child = |name, served: &[&str]| {
+            let set = role(set(name)).label(ds_label::REVISION, name);
+            set.status(json!({"everAvailableRevisions": served}))
+        };
+        let mut namespace =
+            Namespace::of(child("new", served), &[3]).and(child("old", &["r"]), &[0]);
+        let container = json!({"name": "c", "restartCount": 0, "state": {"waiting": {"reason": "ErrImagePull"}}});
+        let pod = bound(member("new", 0, 1), START);
+        namespace
+            .cache
+            .put(pod.status(json!({"containerStatuses": [container]})));
         let entry = Replacement {
             state,
             ..Replacement::new("old-0", Cause::Recreation, at(START))
@@ -670,7 +679,11 @@ fn returning_index_takes_no_nodes_from_a_new_revision() {
         namespace
             .cache
             .put(leader_sts("old").annotation(key, value));
-        assert_eq!(namespace.reconcile(START + 15), expected, "{state:?}");
+        assert_eq!(
+            namespace.reconcile(START + 15),
+            expected,
+            "{state:?} {served:?}"
+        );
     }
 }
 

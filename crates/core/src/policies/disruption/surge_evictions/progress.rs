@@ -58,7 +58,7 @@ impl SurgeEvictions {
                     }
                 } else if may_release(&entry, extra) {
                     next.releases
-                        .extend(release(&mut entry, extra, self.wait, queue, now));
+                        .extend(release(&mut entry, extra, self, queue, now));
                     timers.extend(changed_at(&extra.members).map(settled));
                 }
                 if extra.is_unschedulable && entry.empty_nodes.is_none() {
@@ -218,7 +218,7 @@ fn may_release(entry: &Replacement, extra: &ObservedGroup) -> bool {
 fn release(
     entry: &mut Replacement,
     extra: &ObservedGroup,
-    wait: SignedDuration,
+    set: &SurgeEvictions,
     queue: &Queue,
     now: Timestamp,
 ) -> Option<Members> {
@@ -226,11 +226,14 @@ fn release(
         return Some(extra.members.clone());
     }
     // The surge group serves, so a returning index that does not fit has no reason to hold nodes.
-    // Its pods first stay pending for long enough that a node autoscaler sees them.
+    // Its pods first stay pending for long enough that a node autoscaler sees them. The groups of a
+    // failed rollout release their nodes one after another, so the index keeps those that it gets.
+    // Test: `stalled_surge_is_reclaimed_for_the_drained_group`.
     let does_not_fit = entry.cause != Cause::Eviction
         && extra.is_partially_scheduled
         && extra.placement != Placement::Preempting
-        && !(entry.fits && now < entry.wait_end(wait))
+        && !(entry.fits && now < entry.wait_end(set.wait))
+        && !set.is_beside_failed_rollout
         && changed_at(&extra.members).is_some_and(|it| settled(it) <= now);
     if queue.is_in_the_way(entry, &extra.members, now) {
         entry.release_time = Some(now);

@@ -17,7 +17,7 @@ use crate::cache::Cache;
 use crate::model::numbers::count;
 use crate::model::state::replacements::{Cause, Milestone, Replacement, State};
 use crate::model::{Lws, Members, ObjectKey, Pod};
-use crate::policies::capacity::{Lack, Pool, SETTLE_TIME, Shortage, Shortages};
+use crate::policies::capacity::{Lack, Pool, SETTLE_TIME, Shortage, Shortages, has_served};
 use crate::resources::group_size;
 use crate::resources::requests::devices;
 
@@ -169,7 +169,8 @@ impl Queue {
     }
 
     /// Returns whether `other` should get nodes before the extra group of `entry`. A group that
-    /// does not fit goes before no other, because it would only keep them from starting.
+    /// does not fit goes before no other, because it would only keep them from starting. Among
+    /// equally urgent groups, one that is loading keeps its nodes.
     // Test: `replacement_that_does_not_fit_delays_no_other`.
     fn goes_before(&self, other: &Contender, entry: &Replacement, now: Timestamp) -> bool {
         let has_turn = other.entry.fits && now < self.turn_end(other);
@@ -183,7 +184,8 @@ impl Queue {
             other.urgency < Urgency::of(entry) && fits
         } else {
             let has_own_turn = entry.fits && now < entry.wait_end(self.wait);
-            has_turn && (!has_own_turn || self.is_older(other, entry))
+            let is_first = !has_own_turn || self.is_older(other, entry);
+            has_turn && is_first && entry.state != State::Loading
         }
     }
 
@@ -209,8 +211,9 @@ impl Queue {
                             || (is_returning && other.urgency == Urgency::Replacement)
                             || self.goes_before(other, entry, now)
                     }
-                    // The group is about to be scheduled, or has just released its nodes.
-                    State::WaitingForNodes => is_returning && other.urgency == Urgency::Replacement,
+                    // The group is about to be scheduled, or has just released its nodes. If it
+                    // does not fit, it waits for more nodes to become empty.
+                    State::WaitingForNodes => is_returning && other.entry.empty_nodes.is_none(),
                     _ => false,
                 }
             })
@@ -286,9 +289,7 @@ impl Observer<'_> {
         let lacking = shortages.iter().filter(|it| {
             let leader = &it.members.leader;
             it.lacks(Lack::Nodes)
-                && self
-                    .set
-                    .was_ever_available(leader.meta.label(label::REVISION))
+                && has_served(self.set, leader.meta.label(label::REVISION), self.cache)
                 && !entries
                     .iter()
                     .any(|it| it.extra_group() == Some(&leader.key().name))

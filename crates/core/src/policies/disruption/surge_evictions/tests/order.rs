@@ -153,6 +153,10 @@ fn releases(own: &Tenant, other: Tenant) -> bool {
 #[test]
 fn extra_groups_start_in_the_order_of_their_urgency() {
     let in_turn = |second| replacing(second, "g-").with(|it| it.state = State::WaitingForTurn);
+    let released = |empty_nodes| {
+        returning("g-")
+            .with(|it| (it.state, it.empty_nodes) = (State::WaitingForNodes, empty_nodes))
+    };
     for (case, other, replacement_waits, index_waits) in [
         ("older, starting", replacing(-14, "--"), true, true),
         (
@@ -171,6 +175,8 @@ fn extra_groups_start_in_the_order_of_their_urgency() {
         ("lacking", lacking("bu"), false, true),
         ("returning", returning("bu"), false, true),
         ("returning, loading", returning("bb"), false, false),
+        ("returning, released", released(None), false, true),
+        ("returning, does not fit", released(Some(1)), false, false),
     ] {
         assert_eq!(
             waits(&replacing(-10, "g-"), other.clone()),
@@ -207,6 +213,12 @@ fn extra_group_releases_its_nodes_to_a_more_urgent_group_that_fits() {
             false,
         ),
         ("loading index", returning("bb"), replacing(-1, "uu"), true),
+        (
+            "loading index, and an older index",
+            returning("bb"),
+            returning("uu").with(|it| it.fits = true),
+            false,
+        ),
         ("released before", released(-20), replacing(-50, "bu"), true),
     ] {
         assert_eq!(releases(&own, other), expected, "{case}");
