@@ -137,12 +137,12 @@ spec:
                     x-kubernetes-int-or-string: true
                   waitForReplacementSeconds:
                     description: >-
-                      Makes the eviction of a ready group wait up to this many seconds, while a
-                      temporary extra group (a surge group) starts in its place (alpha extension). Set it
-                      above the time to provision nodes and load the model, and below the timeout of the
-                      drain. If unset, a group is replaced only after its eviction. With groupIdentity
-                      Ordinal, a surge group also stands in for a group that a stuck pod or a lost node
-                      keeps from restarting.
+                      Makes the eviction of a ready group wait while an extra group (a surge group)
+                      starts in its place (alpha extension). The wait ends after this many seconds
+                      without progress, so set it above the time to provision a node and the time to load
+                      the model. If unset, a group is replaced only after its eviction. With
+                      groupIdentity Ordinal, a surge group also stands in for a group that a stuck pod or a lost
+                      node keeps from restarting.
                     format: int32
                     maximum: 2147483647
                     minimum: 1

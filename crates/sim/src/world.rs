@@ -28,7 +28,6 @@ use std::time::Duration;
 pub use faults::Faults;
 use jiff::{SignedDuration, Timestamp};
 use lws_core::plan::Reason;
-pub use pool_upgrade::PoolUpgrade;
 use serde_json::json;
 pub use setup::{ChildMode, Crash, CrashPoint, DsConfig, GangConfig, Setup};
 
@@ -401,7 +400,12 @@ impl World {
         // case, the clock advances to the next deadline below.
         let awaits_set = matches!(
             self.user_actions.front(),
-            Some(UserAction::UntilAvailable | UserAction::UntilProtected | UserAction::Until(_))
+            Some(
+                UserAction::UntilAvailable
+                    | UserAction::UntilProtected
+                    | UserAction::Until(_)
+                    | UserAction::UntilPoolUpgraded
+            )
         );
         if is_converged && !awaits_set {
             match self.user_actions.front() {

@@ -1,5 +1,8 @@
 //! The actions that scenarios are scripted with, and a builder for LeaderWorkerSet manifests.
 
+use std::collections::VecDeque;
+use std::time::Duration;
+
 use lws_api::names::annotation as names;
 use serde_json::{Value, json};
 
@@ -8,9 +11,23 @@ use super::external_edits::ChildEdit;
 pub use super::key;
 use super::kubelet::{Event, UNREADY_LABEL};
 use crate::apiserver::foreign_webhook::ForeignWebhook;
-use crate::apiserver::{Cascade, Key, Kind};
+use crate::apiserver::{Cascade, Key, Kind, Store};
 use crate::random::Rng;
-use crate::world::{PoolUpgrade, World};
+
+/// The work that the upgrade of a node pool has yet to begin.
+#[derive(Clone, Debug, Default)]
+pub struct PoolUpgrade {
+    /// The nodes to drain, in order.
+    pub old_nodes: VecDeque<&'static str>,
+    /// The Nodes to add, one for each deleted node. If there are fewer, the last nodes get none.
+    pub successors: VecDeque<(Key, Value)>,
+    /// The most nodes that drain or boot at once.
+    pub at_once: usize,
+    /// Whether a node that has only terminating pods, or none, is drained before its turn.
+    pub takes_empty_nodes_first: bool,
+    /// The time from the deletion of a node until its successor accepts pods.
+    pub boot: Duration,
+}
 
 /// The number of pods that each of the three nodes can hold.
 pub type NodeCapacity = [i64; 3];
@@ -122,8 +139,10 @@ pub enum UserAction {
     Settle,
     /// Ends the run, whether or not the cluster has converged.
     Stop,
-    /// Waits until a condition holds.
-    Until(fn(&World) -> bool),
+    /// Waits until the stored objects meet a condition.
+    Until(fn(&Store) -> bool),
+    /// Waits until the pool upgrade has replaced every node, or a drain has timed out.
+    UntilPoolUpgraded,
     /// Waits until the DisaggregatedSet or LeaderWorkerSet reports Available, even under faults.
     UntilAvailable,
     /// Waits like [`Self::UntilAvailable`], until the set also reports DisruptionProtected.

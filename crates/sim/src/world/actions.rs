@@ -51,7 +51,8 @@ impl World {
         match self.user_actions.front() {
             Some(UserAction::Settle | UserAction::Stop) | None => {}
             Some(_) if self.now < self.wait_until => {}
-            Some(UserAction::Until(is_met)) if !is_met(self) => {}
+            Some(UserAction::Until(is_met)) if !is_met(&self.store) => {}
+            Some(UserAction::UntilPoolUpgraded) if !self.has_pool_upgrade_ended() => {}
             Some(UserAction::UntilAvailable) if !self.reports("Available") => {}
             Some(UserAction::UntilProtected)
                 if !self.reports("Available") || !self.reports("DisruptionProtected") => {}

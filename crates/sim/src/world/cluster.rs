@@ -301,6 +301,7 @@ impl World {
             UserAction::Settle
             | UserAction::Stop
             | UserAction::Until(_)
+            | UserAction::UntilPoolUpgraded
             | UserAction::UntilAvailable
             | UserAction::UntilProtected
             | UserAction::UntilRolloutStep(_) => {}

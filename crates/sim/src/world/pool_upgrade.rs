@@ -9,26 +9,12 @@ use serde_json::Value;
 use super::World;
 use crate::actors::Write;
 use crate::actors::scheduler::pods_on;
+use crate::actors::user::PoolUpgrade;
 use crate::apiserver::{Cascade, Key, Kind, is_terminating};
 use crate::invariants::{Violation, WriteContext};
 
 /// The time after which a drain fails the upgrade. No real provider with a limit waits this long.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2 * 3600);
-
-/// The work that an upgrade has yet to begin.
-#[derive(Clone, Debug, Default)]
-pub struct PoolUpgrade {
-    /// The nodes to drain, in order.
-    pub old_nodes: VecDeque<&'static str>,
-    /// The Nodes to add, one for each deleted node. If there are fewer, the last nodes get none.
-    pub successors: VecDeque<(Key, Value)>,
-    /// The most nodes that drain or boot at once.
-    pub at_once: usize,
-    /// Whether a node that has only terminating pods, or none, is drained before its turn.
-    pub takes_empty_nodes_first: bool,
-    /// The time from the deletion of a node until its successor accepts pods.
-    pub boot: Duration,
-}
 
 /// The state of an upgrade.
 #[derive(Clone, Debug, Default)]
@@ -58,7 +44,7 @@ impl Progress {
 
 impl World {
     /// Returns whether the upgrade has replaced every node, or a drain has timed out.
-    pub fn has_pool_upgrade_ended(&self) -> bool {
+    pub(super) fn has_pool_upgrade_ended(&self) -> bool {
         let upgrade = &self.pool_upgrade;
         let is_complete =
             upgrade.remaining.old_nodes.is_empty() && upgrade.nodes_in_progress() == 0;

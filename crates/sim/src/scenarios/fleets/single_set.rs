@@ -11,6 +11,7 @@ use super::outcome::{
 };
 use super::pool::{self, LOAD_SECONDS, add_nodes};
 use crate::actors::kubelet::{MISSING_ACCOUNT, is_condition_true};
+use crate::apiserver::Store;
 use crate::invariants::updated::IMAGE;
 use crate::scenarios::experiment::FOREVER;
 use crate::scenarios::prelude::*;
@@ -175,8 +176,8 @@ fn lost_node_in_a_rollout(seed: u64) -> Case {
     } else {
         |pod| is_new(pod, ROLES[0]) && !is_leader(pod)
     };
-    let two_new_decode_groups_serve = |world: &World| {
-        let leaders = leaders_of_serving_groups(objects(world, Kind::Pod));
+    let two_new_decode_groups_serve = |store: &Store| {
+        let leaders = leaders_of_serving_groups(store.list(Kind::Pod).map(|(_, pod)| &**pod));
         leaders.iter().filter(|pod| is_new(pod, ROLES[1])).count() >= 2
     };
     let case = pool::running(std::slice::from_ref(&model), LOAD_SECONDS)

@@ -6,9 +6,10 @@ use std::time::Duration;
 use super::model::Model;
 use super::pool::{self, LOAD_SECONDS};
 use crate::actors::kubelet::ImageFault;
+use crate::actors::user::PoolUpgrade;
 use crate::mutants::{Mutant, Mutation};
 use crate::scenarios::prelude::*;
-use crate::world::{PoolUpgrade, simulate};
+use crate::world::simulate;
 
 /// The nodes that a provider adds before the first drain, unless it adds a whole pool.
 const SPARE_NODES: usize = 4;
@@ -145,7 +146,7 @@ impl Upgrade {
             .then(cordoned.map(|name| pool::set_cordon(name, true)))
             .then([UpgradePool(upgrade)])
             .then(crash.into_iter().flatten())
-            .then([Until(World::has_pool_upgrade_ended), Wait(rest), Stop])
+            .then([UntilPoolUpgraded, Wait(rest), Stop])
     }
 
     /// Runs the upgrade, for comparison with another.
