@@ -25,6 +25,8 @@ use tokio::process::Command;
 const PAGE: &str = "docs/tasks/node-pool-upgrade.md";
 /// The factor by which the load, the termination and the recommended policies are shortened.
 const SPEEDUP: u64 = 30;
+/// The seconds that lws gives the scheduler to use released nodes, which a test cannot shorten.
+const SETTLE_SECONDS: u64 = 15;
 /// The number of spare nodes, and of nodes that are drained at a time.
 const MAX_SURGE: usize = 4;
 /// The time that the sets get after the last drain, to return to their usual pod names.
@@ -99,8 +101,8 @@ fn recommended_set(pool: &TestContext, name: &str, groups: i64, size: i64) -> Lw
         .surge_one_at_a_time()
         .spec(json!({
             "failurePolicy": {"startupDeadlineSeconds": 3600 / SPEEDUP},
-            "disruptionPolicy": {"waitForReplacementSeconds": 720 / SPEEDUP},
-            "capacityPolicy": {"schedulingDeadlineSeconds": 300 / SPEEDUP},
+            "disruptionPolicy": {"waitForReplacementSeconds": 720 / SPEEDUP + 2 * SETTLE_SECONDS},
+            "capacityPolicy": {"schedulingDeadlineSeconds": 300 / SPEEDUP + SETTLE_SECONDS},
         }))
 }
 

@@ -207,6 +207,8 @@ async fn cancelled_drain_says_what_it_waited_for_and_leaves_only_the_old_group()
                 let text = format!("s for a replacement of group {name} to become available");
                 ensure!(refusals.contains(&text), "{refusals}");
             }
+            // A surge group that is not scheduled yet would end with the cordon.
+            wait_for_bound_pods(ctx, 4 * groups as usize).await?;
             ctx.kubectl(&["uncordon", &old[0]]).await?;
             ctx.wait_for("the surge groups serve", |state| {
                 state.serving_groups().len() == 2 * groups as usize

@@ -206,7 +206,7 @@ fn ordinal_surge_group_stays_while_it_serves_or_the_index_may_still_start() {
         (2, 2, "loading ready unready ready", 2, 2),
         (2, 2, "loading ready@0 ready ready", 2, 2),
         // The next eviction does not wait for the index.
-        (2, 1, "gated ready@0 ready", 2, 1),
+        (2, 1, "waiting ready@0 ready", 2, 1),
     ] {
         let set = with_surge_eviction(desired)
             .spec(json!({"minReadySeconds": 10}))
@@ -457,7 +457,7 @@ fn eviction_that_waits_beside_a_serving_surge_group_names_the_missing_group() {
         (2, "ready@0 returning ready", "Unschedulable", true),
         (2, "ready@-100 returning ready", "Unschedulable", true),
         // The surge group itself is drained.
-        (2, "ready unschedulable ready@0", "Unschedulable", true),
+        (2, "ready returning ready@0", "Unschedulable", true),
         // No eviction waits, or the group is about to return.
         (2, "ready unschedulable ready", "SurgeEviction", true),
         (2, "ready@0 loading ready", "SurgeEviction", false),

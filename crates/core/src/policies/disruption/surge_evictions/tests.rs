@@ -31,6 +31,7 @@ pub(crate) fn with_surge_eviction(replicas: u32) -> Builder<Lws> {
 /// optionally with the second of an eviction request: `ready@-30` was requested 30 seconds ago. An
 /// `unready` leader has been unready for long, and a `loading` one was created 99 seconds ago. A
 /// `drained` one is ready, on a cordoned node. A `returning` one was evicted, and is unschedulable.
+/// A `waiting` one was evicted, and is gated.
 ///
 /// The workload has an entry for each request, without a replacement.
 pub(crate) fn cluster(set: &Lws, eviction_surge: u32, groups: &str) -> Cache {
@@ -45,7 +46,7 @@ pub(crate) fn cluster(set: &Lws, eviction_surge: u32, groups: &str) -> Cache {
         let (state, mark) = word.split_once('@').unwrap_or((word, ""));
         let mut pod = leader("demo", index).size(1).created_at(at(index - 900));
         let name = format!("demo-{index}");
-        if state == "returning" {
+        if matches!(state, "returning" | "waiting") {
             entries.push(Replacement::new(&name, Cause::Recreation, at(-200)));
         }
         if let Ok(second) = mark.parse() {
@@ -54,7 +55,7 @@ pub(crate) fn cluster(set: &Lws, eviction_surge: u32, groups: &str) -> Cache {
         }
         let pod = match state {
             "pending" => pod,
-            "gated" => pod.gated(),
+            "gated" | "waiting" => pod.gated(),
             "unschedulable" | "returning" => {
                 pod.condition(scheduled("False", "Unschedulable", -100))
             }
