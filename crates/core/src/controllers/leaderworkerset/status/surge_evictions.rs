@@ -183,9 +183,14 @@ fn describe_wait(set: &SurgeEvictions, entry: &Replacement) -> String {
     } else {
         format!("group {name} can be evicted without a replacement from {end:.0}")
     };
+    // An evicted surge group is replaced by the index that it stands in for.
+    let is_index = |name: &&String| set.index_of(name).is_some_and(|it| it < set.desired);
+    let subject = match entry.replacement.as_ref().filter(is_index) {
+        Some(index) => format!("Group {index}"),
+        None => "The surge group".to_owned(),
+    };
     format!(
-        "The surge group has no {capacity}, so {cost}. Add {capacity} for one group, or cancel the \
-         drain"
+        "{subject} has no {capacity}, so {cost}. Add {capacity} for one group, or cancel the drain"
     )
 }
 

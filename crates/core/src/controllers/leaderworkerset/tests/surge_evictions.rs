@@ -452,7 +452,7 @@ fn drain_without_capacity_is_reported_with_its_cost() {
 
 #[test]
 fn eviction_that_waits_beside_a_serving_surge_group_names_the_missing_group() {
-    let remedy = "A surge group serves, because group demo-1 has no nodes. Add nodes";
+    let remedy = "group demo-1 has no nodes";
     for (replicas, groups, state, has_remedy) in [
         (2, "ready@0 returning ready", "Unschedulable", true),
         (2, "ready@-100 returning ready", "Unschedulable", true),
@@ -475,7 +475,8 @@ fn eviction_that_waits_beside_a_serving_surge_group_names_the_missing_group() {
         assert!(result.condition(AVAILABLE).unwrap().starts_with("True"));
         let conditions = result.conditions();
         let message = &find_true(&conditions, SURGE_EVICTION).unwrap().message;
-        assert_eq!(message.contains(remedy), has_remedy, "{groups}: {message}");
+        let names_remedy = message.to_lowercase().contains(remedy) && message.contains("Add nodes");
+        assert_eq!(names_remedy, has_remedy, "{groups}: {message}");
     }
 }
 
