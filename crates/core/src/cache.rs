@@ -50,7 +50,6 @@ pub(crate) use self::role_scope::RoleScope;
 use self::scheduling::Gangs;
 pub use self::scheduling::{PodGroups, PriorityClasses};
 pub use self::triggers::Triggers;
-use crate::model::state::replacements::{self, Replacement};
 use crate::model::{
     ControllerRef, Deployment, Ds, GroupView, Kind, Lws, Members, Meta, Node, ObjectKey, Pod,
     ReplicaSet, Revision, RoleScaler, Service, StatefulSet, Target, Uid, VolumeClaim, membership,
@@ -168,12 +167,6 @@ impl Cache {
             GroupIdentity::Ordinal => self.stateful_set(lws.key()).map(|it| &it.meta),
             GroupIdentity::Hash => self.deployment(lws.key()).map(|it| &it.meta),
         }
-    }
-
-    /// Returns the replacements that the leader workload of `lws` stores.
-    pub fn replacements_of(&self, lws: &Lws) -> Vec<Replacement> {
-        let workload = self.leader_workload(lws);
-        workload.map(replacements::read).unwrap_or_default()
     }
 
     /// Returns whether the leaders' StatefulSet or ReplicaSets have fewer pods than their

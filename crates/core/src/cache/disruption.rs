@@ -4,12 +4,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::annotation;
 
 use super::change::{Delta, Object, Objects, deltas, in_namespace};
 use super::index::Index;
 use super::triggers::controlling_lws;
 use super::{Cache, Change, Triggers, controller_uid, replace, update_index};
+use crate::model::state::replacements::{self, Replacement};
 use crate::model::{EVICTED, Kind, Lws, Node, ObjectKey, Pdb, Pod, Uid};
 
 #[derive(Clone, Debug, PartialEq, Default)]
@@ -20,8 +22,8 @@ pub(super) struct Disruptions {
     /// `groupIdentity: Ordinal`, such a retry would hit the replacement pod, which has the same
     /// name.
     evicted: BTreeMap<ObjectKey, BTreeSet<Arc<str>>>,
-    /// The StatefulSets and Deployments that have the annotation `replacements`.
-    replacing: BTreeSet<(ObjectKey, Kind)>,
+    /// The parsed annotation `replacements` of each StatefulSet and Deployment that has one.
+    replacing: BTreeMap<(ObjectKey, Kind), Vec<Replacement>>,
 }
 
 impl Cache {
@@ -54,18 +56,36 @@ impl Cache {
         evicted.is_some_and(|names| names.contains(&pod.key().name))
     }
 
+    /// Returns the replacements that the leader workload of `lws` stores.
+    pub fn replacements_of(&self, lws: &Lws) -> &[Replacement] {
+        let kind = match lws.spec.group_identity() {
+            GroupIdentity::Ordinal => Kind::StatefulSet,
+            GroupIdentity::Hash => Kind::Deployment,
+        };
+        let entries = self.disruptions.replacing.get(&(lws.key().clone(), kind));
+        entries.map_or(&[], Vec::as_slice)
+    }
+
     /// Returns the sets of all namespaces that have an unschedulable pod, or are replacing a group.
-    pub(crate) fn sets_that_need_nodes(&self) -> impl Iterator<Item = &Lws> {
-        let keys = self
-            .replacing_sets()
-            .chain(self.pods.unschedulable.values());
-        let sets = BTreeSet::from_iter(keys).into_iter();
-        sets.filter_map(|key| self.lws(key).map(Arc::as_ref))
+    /// With `includes_unready`, also returns the sets that lack a ready group, which visits every
+    /// set.
+    pub(crate) fn sets_that_need_nodes(
+        &self,
+        includes_unready: bool,
+    ) -> impl Iterator<Item = &Lws> {
+        let mut keys = BTreeSet::from_iter(self.replacing_sets());
+        keys.extend(self.pods.unschedulable.values());
+        if includes_unready {
+            let sets = self.leader_worker_sets.values();
+            keys.extend(sets.filter(|it| it.lacks_ready_groups()).map(|it| it.key()));
+        }
+        keys.into_iter()
+            .filter_map(|key| self.lws(key).map(Arc::as_ref))
     }
 
     /// Returns the sets of all namespaces that are replacing a group.
     pub(super) fn replacing_sets(&self) -> impl Iterator<Item = &ObjectKey> {
-        self.disruptions.replacing.iter().map(|(key, _)| key)
+        self.disruptions.replacing.keys().map(|(key, _)| key)
     }
 
     /// Indexes a workload by whether it has the annotation `replacements`. If the annotation has
@@ -87,7 +107,9 @@ impl Cache {
         if let Some((key, _)) = old {
             replacing.remove(&(key.clone(), kind));
         }
-        replacing.extend(new.map(|(key, _)| (key.clone(), kind)));
+        if let (Some((key, _)), Some(workload)) = (new, &delta.new) {
+            replacing.insert((key.clone(), kind), replacements::read(workload.meta()));
+        }
         triggers.lws.extend(self.replacing_sets().cloned());
     }
 

@@ -211,7 +211,7 @@ impl<'a> WaitingRevision<'a> {
             let name = &*leader.key.name;
             let is_returning = entries
                 .iter()
-                .any(|it| it.group == name && it.extra_group() == Some(name));
+                .any(|it| it.group == name && it.is_returning());
             let key = (leader.label(label::REVISION), is_returning);
             by_revision.entry(key).or_default().push(shortage);
         }

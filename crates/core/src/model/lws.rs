@@ -41,6 +41,11 @@ pub struct Lws {
 }
 
 impl Lws {
+    /// Returns whether the status reports fewer ready groups than the spec asks for.
+    pub fn lacks_ready_groups(&self) -> bool {
+        self.status.ready_replicas < self.spec.replicas()
+    }
+
     /// Returns the namespace and name.
     pub fn key(&self) -> &ObjectKey {
         &self.meta.key

@@ -1,5 +1,7 @@
 //! Reads and describes the waiting evictions of a set, and its Ordinal groups that wait to return.
 
+use std::collections::BTreeSet;
+
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 use lws_api::leaderworkerset::LeaderWorkerSet;
@@ -51,7 +53,12 @@ pub fn read<'a>(
         .filter(|workload| is_controlled_by(workload, &set.metadata))
         .flat_map(|workload| replacements::read(&Meta::filtered(workload)))
         .filter(|entry| entry.state != State::Canceled);
-    Vec::from_iter(entries.map(|entry| {
+    let mut entries = Vec::from_iter(entries);
+    // The index that replaces an evicted surge group is named in the entry of that eviction.
+    let evictions = entries.iter().filter(|it| it.cause == Cause::Eviction);
+    let named = BTreeSet::from_iter(evictions.filter_map(|it| it.replacement.clone()));
+    entries.retain(|it| it.cause == Cause::Eviction || !named.contains(&it.group));
+    Vec::from_iter(entries.into_iter().map(|entry| {
         let is_timed = entry.cause == Cause::Eviction && entry.state != State::Available;
         let left = entry.wait_end(wait).duration_since(now);
         Replacement {
@@ -93,6 +100,7 @@ impl Replacement {
             State::WaitingForNodes => "nodes",
             State::WaitingForQuota => "quota",
             State::Loading => "the load",
+            State::WaitingForDrain => "its node to be drained",
             State::Available | State::Canceled => "nothing",
         };
         let (group, is_eviction) = (&self.group, self.cause == Cause::Eviction);

@@ -207,6 +207,19 @@ fn stored_eviction_surge(snapshot: &LwsSnapshot) -> i64 {
     workload.map_or(0, state::surge_eviction_replicas).into()
 }
 
+/// Counts the entries of the annotation `replacements` whose group has already left.
+fn absent_indexes(snapshot: &LwsSnapshot) -> i64 {
+    let sts = snapshot.leader_sts.iter();
+    let entries = sts.flat_map(|it| state::replacements::read(&it.meta));
+    let has_left = |entry: &state::replacements::Replacement| {
+        let mut leaders = snapshot.leaders.iter();
+        entry.cause != state::replacements::Cause::Eviction
+            || !leaders
+                .any(|it| *it.key().name == *entry.group && it.ready && !it.meta.is_terminating())
+    };
+    entries.filter(has_left).count() as i64
+}
+
 /// Checks that the plan adds surge groups for evictions only as [allowed](allowed_eviction_surge).
 /// An existing surge group may stay after its eviction request has ended.
 fn check_eviction_surge(snapshot: &LwsSnapshot, body: &Value) -> Result<(), Violation> {
@@ -218,7 +231,7 @@ fn check_eviction_surge(snapshot: &LwsSnapshot, body: &Value) -> Result<(), Viol
     // The surge group of an Ordinal set stays after the eviction, until the index has returned. The
     // next eviction does not wait for that.
     let limit = match snapshot.lws.spec.group_identity() {
-        GroupIdentity::Ordinal => allowed + stored,
+        GroupIdentity::Ordinal => stored.max(allowed + stored.min(absent_indexes(snapshot))),
         GroupIdentity::Hash => allowed.max(stored),
     };
     if planned > limit {

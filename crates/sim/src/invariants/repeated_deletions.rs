@@ -7,7 +7,8 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use jiff::Timestamp;
-use lws_api::names::label as labels;
+use lws_api::names::{annotation, label as labels};
+use lws_core::model::state::replacements;
 use lws_core::plan::Reason;
 use serde_json::Value;
 
@@ -91,13 +92,34 @@ impl History {
             }
         } else if starts_deletion(commit) {
             let mut times = self.predecessors.remove(uid(pod)).unwrap_or_default();
-            times.push(commit.at);
-            check_backoff(store, commit, &times)?;
+            if !is_pending_index(store, commit) {
+                times.push(commit.at);
+                check_backoff(store, commit, &times)?;
+            }
             let unreplaced = self.unreplaced.entry(Position::of(pod)).or_default();
             unreplaced.push_back(times);
         }
         Ok(())
     }
+}
+
+/// Returns whether the deleted leader is that of a returning index without any node. Its deletion
+/// only puts its scheduling gate back.
+fn is_pending_index(store: &Store, commit: &Commit) -> bool {
+    let (key, leader) = (&commit.key, &commit.object);
+    let is_returning = store.list(Kind::StatefulSet).any(|(other, sts)| {
+        let text = sts["metadata"]["annotations"][annotation::REPLACEMENTS].as_str();
+        let entries = replacements::parse(text.unwrap_or_default());
+        other.namespace == key.namespace
+            && entries
+                .iter()
+                .any(|it| it.is_returning() && *it.group == *key.name)
+    });
+    let members = store
+        .list(Kind::Pod)
+        .filter(|(_, pod)| label(pod, labels::GROUP_KEY) == label(leader, labels::GROUP_KEY));
+    let mut pods = members.map(|(_, pod)| pod).chain([leader]);
+    is_returning && pods.all(|pod| pod["spec"]["nodeName"].is_null())
 }
 
 /// Checks the `times` at which a group and its replacements were deleted. A deletion without a

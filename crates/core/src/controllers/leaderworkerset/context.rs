@@ -137,10 +137,11 @@ impl<'a> LwsContext<'a> {
         Some(recorded.max(u32::try_from(self.lws.status.ready_replicas).unwrap_or_default()))
     }
 
-    /// Returns whether the status reports that the API server rejects a template.
+    /// Returns whether the status reports that the dry run of a template has failed.
     pub fn reports_rejection(&self) -> bool {
-        find_true(&self.lws.status.conditions, STALLED)
-            .is_some_and(|stalled| stalled.reason == TEMPLATE_REJECTED)
+        self.lws.status.dry_run_failure.is_some()
+            || find_true(&self.lws.status.conditions, STALLED)
+                .is_some_and(|stalled| stalled.reason == TEMPLATE_REJECTED)
     }
 }
 

@@ -30,6 +30,7 @@ use super::leader_workload::{Applied, LeaderWorkload, TemplateHashes, workload_k
 use super::output::{GroupStatusInput, LwsPlan, LwsStatusInput};
 use super::snapshot::{LwsSnapshot, ReportedWrite};
 use super::steps::write_restart_counts;
+use super::template::selection::TemplateSource;
 use super::{events, hash, ordinal, stop};
 use crate::controllers::stored_revisions::by_key;
 use crate::model::state::{RestartCounts, is_lws_paused, recent_failures};
@@ -80,7 +81,12 @@ pub fn plan_status(
         summary.await_surge_eviction();
     }
     summary.is_paused = is_lws_paused(&lws.meta);
-    summary.is_update_done &= plan.rejection.is_none() && !status_input.has_old_template();
+    summary.is_update_done &= plan.rejection.is_none()
+        && !status_input.has_old_template()
+        && !matches!(
+            status_input.template,
+            TemplateSource::PreviousBecauseRejected { .. }
+        );
     let stored_failure = lws.status.dry_run_failure.as_ref();
     let dry_run = results
         .dry_run

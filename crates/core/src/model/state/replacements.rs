@@ -74,6 +74,8 @@ pub enum State {
     WaitingForQuota,
     /// The group is scheduled, but not available yet.
     Loading,
+    /// The index has returned to a cordoned node, which it has to leave again.
+    WaitingForDrain,
     /// The group is available.
     Available,
     /// There is no extra group, because the replacement does not serve in place of the index. The
@@ -134,6 +136,11 @@ impl Replacement {
             (_, State::Needed) => None,
             (Cause::Recreation | Cause::StuckPod | Cause::Rollout, _) => Some(&self.group),
         }
+    }
+
+    /// Returns whether the extra group is an Ordinal group for which a surge group stands in.
+    pub fn is_returning(&self) -> bool {
+        self.cause != Cause::Eviction && self.state != State::Needed
     }
 
     /// Returns when a wait of `waitForReplacementSeconds` ends, unless there is progress.

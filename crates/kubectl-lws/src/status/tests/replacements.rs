@@ -69,6 +69,10 @@ fn says_what_each_eviction_and_each_returning_group_waits_for() {
             "The return of llm-0 waits for its turn (llm-1 serves in its place)",
         ),
         (
+            paired("Recreation", "WaitingForDrain"),
+            "The return of llm-0 waits for its node to be drained (llm-1 serves in its place)",
+        ),
+        (
             paired("StuckPod", "Needed"),
             "The return of llm-0 waits for a stuck pod to be removed",
         ),
@@ -179,4 +183,16 @@ fn index_that_waits_to_return_is_no_fault() {
         ];
         assert_eq!(signs, [is_fault; 3], "{text}");
     }
+}
+
+#[test]
+fn index_that_replaces_an_evicted_surge_group_has_one_line() {
+    let snapshot = with_entries(&[
+        entry("llm-0", "Recreation", Some("llm-1"), "Needed"),
+        entry("llm-1", "Eviction", Some("llm-0"), "Loading"),
+    ]);
+    assert_eq!(
+        below_the_list(&snapshot),
+        "demo/llm: The eviction of llm-1 waits for the load, 9m left (replacement: llm-0)\n"
+    );
 }

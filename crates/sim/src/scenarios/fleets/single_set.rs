@@ -33,8 +33,10 @@ pub fn scenarios() -> Vec<Scenario> {
                 ..set.model.clone()
             };
             set.running(2 * set.model.pods())
-                .then([rejected.roll_out(), Wait(60), set.drain_original_node()])
+                .then([rejected.roll_out(), Wait(set.choose([2, 60]))])
+                .then([set.drain_original_node()])
                 .check(template_was_rejected)
+                .check(surge_group_was_added_at_once)
         }),
         scripted("drain_after_an_edit_during_a_pause", |set| {
             set.running(2 * set.model.pods())
@@ -159,6 +161,17 @@ fn template_was_rejected(world: &World) -> Result<(), String> {
     let mut writes = world.store.log().iter();
     let has_stalled = writes.any(|commit| is_condition_true(&commit.object, "Stalled"));
     ensure(has_stalled, "the dry run has not rejected the template")
+}
+
+fn surge_group_was_added_at_once(world: &World) -> Result<(), String> {
+    let first = |key: &str| {
+        let mut writes = world.store.log().iter();
+        let write = writes.find(|it| it.object["metadata"]["annotations"].get(key).is_some());
+        write.map(|it| it.at).ok_or(format!("no object has {key}"))
+    };
+    let delay = first(annotations::SURGE_EVICTION_REPLICAS)?
+        .duration_since(first(annotations::EVICTION_REQUESTED)?);
+    at_most("seconds until the surge group", delay.as_secs(), 5)
 }
 
 /// Rolls out one prefill group and three decode groups, with spare nodes for two groups. Once two

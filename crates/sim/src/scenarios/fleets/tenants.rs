@@ -41,7 +41,55 @@ pub fn scenarios() -> Vec<Scenario> {
                 ..beside(tenant, seed)
             })
         }),
+        Scenario::seeded(
+            "crash_while_an_index_waits_on_a_full_pool",
+            [8, 48],
+            crash_on_a_full_pool,
+        ),
     ]
+}
+
+/// Model `a` is drained onto the only spare nodes, and its old nodes are deleted, so its index
+/// cannot return. Then a pod of model `b` crashes, which must get its own nodes back.
+fn crash_on_a_full_pool(seed: u64) -> Case {
+    let crashing = Model {
+        is_hash: seed % 2 == 1,
+        has_policies: seed % 8 < 4,
+        ..Model::new("b", &[1], 2)
+    };
+    let models = vec![Model::new("a", &[1], 2), crashing];
+    let nodes = pool::names(0..4);
+    let crashed_node = nodes[2 + seed as usize / 2 % 2];
+    pool::running(&models, pool::LOAD_SECONDS)
+        .seed(seed)
+        .then(pool::add_nodes(4..6))
+        .then([pool::set_cordon(nodes[1], true), Drain(nodes[0]), Wait(600)])
+        .then([
+            DeleteNode(nodes[0]),
+            DeleteNode(nodes[1]),
+            Wait(100 + 7 * seed),
+        ])
+        .then([
+            DisruptPodOn(crashed_node, PodFault::Delete),
+            Wait(3600),
+            Stop,
+        ])
+        .check(move |world: &World| {
+            Outcome::of(world, &models[..1]).no_model_was_down()?;
+            let taken = commits(world, Kind::Pod).find(|it| {
+                let node = str_at(&it.object, "/spec/nodeName").unwrap_or_default();
+                it.object["metadata"]["namespace"] == "a" && nodes[2..].contains(&node)
+            });
+            ensure(
+                taken.is_none(),
+                "the index took a node of the crashed group",
+            )?;
+            ensure(
+                Outcome::of(world, &models[1..]).seconds_down() > 0,
+                "nothing crashed",
+            )?;
+            is_at_rest(world, &models[1])
+        })
 }
 
 /// Any 8 successive seeds cover both identities of the tenant and of the other models, with four

@@ -36,10 +36,10 @@ impl SurgeInput<'_, '_> {
         // A surge group above the user's partition would get the new template. If no group of that
         // template serves, treat the rollout as stopped, so that the surge group gets the old one.
         // Test: `replacement_in_a_stopped_rollout_gets_a_revision_that_serves`.
-        let is_untried = self.is_at_partition()
+        let needs_old_revision = self.is_at_partition()
             && set.needs_surge_group(now)
             && stopped::new_groups(self.current, self.states).available == 0;
-        if self.is_stopped || is_untried {
+        if self.is_stopped || needs_old_revision {
             return self.beside_stopped_rollout(now);
         }
         let step = rollout::next_step(limits, Some(self.current), changed, self.states);

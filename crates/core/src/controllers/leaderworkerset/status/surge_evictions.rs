@@ -247,7 +247,7 @@ fn describe_serving_surge_group(
             format!("group {name} has no quota. Add quota")
         }
         State::WaitingForNodes => format!("group {name} {NO_NODES}"),
-        _ if group.is_available(now) => format!("group {name} is on a cordoned node"),
+        State::WaitingForDrain => format!("group {name} is on a cordoned node"),
         _ => why_down(group, now),
     };
     Some(format!("A surge group serves, because {cause}"))

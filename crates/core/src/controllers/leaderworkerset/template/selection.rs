@@ -73,7 +73,7 @@ pub(crate) fn select(
     old_at_zero_replicas(context, now)
         .or_else(|| stable(context, now))
         .or_else(|| previous_during_eviction(context, now))
-        .or_else(|| previous_because_rejected(context, rejection?))
+        .or_else(|| previous_because_rejected(context, rejection))
         .unwrap_or(unchanged(TemplateSource::Spec))
 }
 
@@ -154,11 +154,19 @@ fn previous_during_eviction(context: &LwsContext<'_>, now: Timestamp) -> Option<
     )
 }
 
+/// Keeps the previous template from the first failed dry run on, so that scaling and evictions do
+/// not wait until the failure is reported as a rejection.
+// Test: `drain_after_a_rejected_template`.
 fn previous_because_rejected(
     context: &LwsContext<'_>,
-    rejection: &Rejection,
+    rejection: Option<&Rejection>,
 ) -> Option<SelectedTemplate> {
-    let is_permanent = rejection.is_permanent;
+    let failure = context.lws.status.dry_run_failure.as_ref();
+    let has_failed = failure.is_some_and(|it| it.revision == context.revision.key);
+    if rejection.is_none() && !(has_failed && template_check::is_needed(context)) {
+        return None;
+    }
+    let is_permanent = rejection.is_some_and(|it| it.is_permanent);
     SelectedTemplate::reverted_if(
         TemplateSource::PreviousBecauseRejected { is_permanent },
         with_previous_template(context.snapshot)?,

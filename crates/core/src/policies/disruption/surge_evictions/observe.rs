@@ -52,7 +52,7 @@ impl SurgeEvictions {
             exceeds_quota: lws.exceeds_quota(),
             desired,
             eviction_surge,
-            stored: BTreeMap::from_iter(stored.into_iter().map(|it| (it.group.clone(), it))),
+            stored: BTreeMap::from_iter(stored.iter().map(|it| (it.group.clone(), it.clone()))),
             groups,
             ..Self::default()
         };
@@ -86,8 +86,11 @@ impl ObservedGroup {
         Self {
             leader: leader.clone(),
             index,
-            marked_at: state::eviction_requested_at(&leader.meta)
-                .filter(|_| !is_leaving_lost_node(&members, cache)),
+            marked_at: if is_leaving_lost_node(&members, cache) {
+                None
+            } else {
+                state::eviction_requested_at(&leader.meta)
+            },
             is_cordoned,
             has_drain_ended: state::is_requested_by_drain(&leader.meta) && !is_cordoned,
             available_at,

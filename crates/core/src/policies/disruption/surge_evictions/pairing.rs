@@ -280,12 +280,9 @@ impl Pairing<'_> {
                 continue;
             }
             let is_scheduled = self.surge_groups.front().is_some_and(|it| it.is_placed);
-            match self
-                .obstacle(group, &entry, started)
-                .filter(|_| !is_scheduled)
-            {
-                Some(state) => self.pairs.push(refuse(entry, state)),
-                None => {
+            match self.obstacle(group, &entry, started) {
+                Some(state) if !is_scheduled => self.pairs.push(refuse(entry, state)),
+                Some(_) | None => {
                     started += 1;
                     entry.replacement = self.take();
                     if let Some(name) = &entry.replacement {

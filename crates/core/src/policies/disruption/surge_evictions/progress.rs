@@ -50,7 +50,9 @@ impl SurgeEvictions {
                 entry.state = self.state_of(extra, &entry, now);
             }
             // Without `waitForReplacementSeconds`, only the surge group that still serves is left.
-            if let Some(extra) = extra.filter(|_| !self.wait.is_zero()) {
+            if let Some(extra) = extra
+                && !self.wait.is_zero()
+            {
                 if entry.state == State::Starting && extra.leader.is_gated() {
                     entry.state = self.start(&mut entry, extra, queue, now);
                     if entry.state != State::Starting {
@@ -103,6 +105,7 @@ impl SurgeEvictions {
         };
         match extra.placement {
             _ if self.can_replace(extra, entry, now) => State::Available,
+            _ if entry.is_returning() && extra.is_available(now) => State::WaitingForDrain,
             Placement::Placed | Placement::AwaitingLeader => State::Loading,
             Placement::Ended | Placement::Gated | Placement::Scheduling => State::Starting,
             Placement::OverQuota => State::WaitingForQuota,
@@ -202,12 +205,11 @@ impl SurgeEvictions {
     }
 }
 
-/// Returns whether an extra group occupies nodes that it may have to release. A replacement keeps
-/// its nodes once it is scheduled, but a returning index only once it serves.
+/// Returns whether an extra group occupies or requests nodes that it may have to release. A
+/// replacement keeps its nodes once it is scheduled, but a returning index only once it serves.
 fn may_release(entry: &Replacement, extra: &ObservedGroup) -> bool {
-    let is_loading_index =
-        entry.cause != Cause::Eviction && extra.is_placed && extra.available_at.is_none();
-    (extra.is_partially_scheduled || is_loading_index)
+    let is_starting = extra.is_unschedulable || (extra.is_placed && extra.available_at.is_none());
+    (extra.is_partially_scheduled || (entry.is_returning() && is_starting))
         && extra.newly_unready_until.is_none()
         && extra.members.may_be_recreated_for_capacity()
 }
@@ -225,12 +227,13 @@ fn release(
     if is_releasing(entry, now) {
         return Some(extra.members.clone());
     }
-    // The surge group serves, so a returning index that does not fit has no reason to hold nodes.
-    // Its pods first stay pending for long enough that a node autoscaler sees them. The groups of a
-    // failed rollout release their nodes one after another, so the index keeps those that it gets.
+    // The surge group serves, so a returning index that does not fit has no reason to hold nodes,
+    // or to take those of the next group that restarts. Its pods first stay pending for long enough
+    // that a node autoscaler sees them. The groups of a failed rollout release their nodes one
+    // after another, so the index keeps those that it gets.
     // Test: `stalled_surge_is_reclaimed_for_the_drained_group`.
-    let does_not_fit = entry.cause != Cause::Eviction
-        && extra.is_partially_scheduled
+    let does_not_fit = entry.is_returning()
+        && (extra.is_partially_scheduled || extra.is_unschedulable)
         && extra.placement != Placement::Preempting
         && !(entry.fits && now < entry.wait_end(set.wait))
         && !set.is_beside_failed_rollout

@@ -80,9 +80,12 @@ pub struct Queue {
 impl Queue {
     pub(crate) fn observe(lws: &Lws, cache: &Cache) -> Self {
         let own = cache.replacements_of(lws);
-        let Some(wait) = lws.replacement_wait().filter(|_| !own.is_empty()) else {
+        let Some(wait) = lws.replacement_wait() else {
             return Self::default();
         };
+        if own.is_empty() {
+            return Self::default();
+        }
         let mut pools = BTreeMap::new();
         let mut pool_of = |set: &Lws| {
             let pool = pools.entry(Pool::key(set));
@@ -90,7 +93,7 @@ impl Queue {
         };
         let own_pool = pool_of(lws);
         let mut contenders = Vec::new();
-        for set in cache.sets_that_need_nodes() {
+        for set in cache.sets_that_need_nodes(own.iter().any(Replacement::is_returning)) {
             let pool = pool_of(set);
             if Arc::ptr_eq(&pool, &own_pool) || pool.competes_with(&own_pool) {
                 let observer = Observer {
@@ -106,7 +109,7 @@ impl Queue {
             set: lws.key().clone(),
             wait,
             contenders,
-            empty_nodes: empty_nodes(lws, &own, &own_pool, cache),
+            empty_nodes: empty_nodes(lws, own, &own_pool, cache),
         }
     }
 
@@ -208,7 +211,7 @@ impl Queue {
                     State::WaitingForTurn => is_first,
                     State::Starting => {
                         (is_first && now < settled(other.entry.progress_time))
-                            || (is_returning && other.urgency == Urgency::Replacement)
+                            || (is_returning && other.urgency < Urgency::Returning)
                             || self.goes_before(other, entry, now)
                     }
                     // The group is about to be scheduled, or has just released its nodes. If it
@@ -274,7 +277,7 @@ impl Observer<'_> {
         let entries = self.cache.replacements_of(self.set);
         let pod = |name: &str| self.cache.pod(&self.set.key().sibling(name));
         let mut contenders = Vec::new();
-        for entry in &entries {
+        for entry in entries {
             let extra = entry.extra_group().and_then(pod);
             if entry.extra_group().is_some() || entry.state == State::Starting {
                 let priority = extra.or(pod(&entry.group)).map_or(0, |it| it.priority);
@@ -282,31 +285,54 @@ impl Observer<'_> {
                 contenders.push(self.contender(entry.clone(), priority, members.as_ref()));
             }
         }
-        // Only a group of a revision that has served outranks the extra groups of other sets. One
-        // group stands for the set, so that a tenant gains nothing from a large `spec.replicas`.
-        // Test: `only_a_group_that_has_served_outranks_a_replacement`.
-        let shortages = Shortages::observe(self.set, self.cache).groups;
-        let lacking = shortages.iter().filter(|it| {
-            let leader = &it.members.leader;
-            it.lacks(Lack::Nodes)
-                && has_served(self.set, leader.meta.label(label::REVISION), self.cache)
-                && !entries
-                    .iter()
-                    .any(|it| it.extra_group() == Some(&leader.key().name))
-        });
-        let groups = lacking.map(|it| &it.members);
-        if let Some(group) = groups.max_by_key(|it| count(it.pods().filter(|it| it.is_bound()))) {
-            let since = changed_at(group).unwrap_or_default();
-            let entry = Replacement {
-                state: State::WaitingForNodes,
-                ..Replacement::new("", Cause::Recreation, since)
-            };
-            contenders.push(Contender {
-                urgency: Urgency::Lacking,
-                ..self.contender(entry, group.leader.priority, Some(group))
-            });
-        }
+        contenders.extend(self.lacking(entries));
         contenders
+    }
+
+    /// Returns a group that the set needs, and that has no nodes or is about to be recreated.
+    ///
+    /// Only a group of a revision that has served outranks the extra groups of other sets. One
+    /// group stands for the set, so that a tenant gains nothing from a large `spec.replicas`.
+    // Tests: `only_a_group_that_has_served_outranks_a_replacement`,
+    // `crash_while_an_index_waits_on_a_full_pool`.
+    fn lacking(&self, entries: &[Replacement]) -> Option<Contender> {
+        let is_needed = |leader: &Pod| {
+            let name = &*leader.key().name;
+            has_served(self.set, leader.meta.label(label::REVISION), self.cache)
+                && !entries.iter().any(|it| it.extra_group() == Some(name))
+        };
+        let unschedulable = Shortages::observe(self.set, self.cache)
+            .groups
+            .into_iter()
+            .filter(|it| it.lacks(Lack::Nodes) && is_needed(&it.members.leader))
+            .map(|it| it.members)
+            .max_by_key(|it| count(it.pods().filter(|it| it.is_bound())));
+        let (group, state) = match unschedulable {
+            Some(group) => (group, State::WaitingForNodes),
+            None => (self.restarting(is_needed)?, State::Starting),
+        };
+        let since = group.leader.deleted_at().or(changed_at(&group));
+        let entry = Replacement {
+            state,
+            ..Replacement::new("", Cause::Recreation, since.unwrap_or_default())
+        };
+        Some(Contender {
+            urgency: Urgency::Lacking,
+            ..self.contender(entry, group.leader.priority, Some(&group))
+        })
+    }
+
+    /// Returns a group whose pods are leaving or have yet to be scheduled, if the set lacks ready
+    /// groups.
+    fn restarting(&self, is_needed: impl Fn(&Pod) -> bool) -> Option<Members> {
+        if !self.set.lacks_ready_groups() {
+            return None;
+        }
+        let leaders = self.cache.leaders_of(self.set.key());
+        leaders
+            .filter(|leader| !leader.is_exhausted() && is_needed(leader))
+            .map(|leader| self.cache.members(leader))
+            .find(|group| group.placement(self.set).is_in_transit())
     }
 
     fn contender(&self, entry: Replacement, priority: i32, group: Option<&Members>) -> Contender {

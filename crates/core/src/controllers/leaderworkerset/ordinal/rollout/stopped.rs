@@ -228,7 +228,7 @@ mod tests {
             ("On", 1, false, (3, 3), "only the old revision serves"),
             ("ON", 1, false, (3, 3), "both revisions serve"),
             ("oN", 1, false, (3, 1), "only the new one serves"),
-            ("oN", 1, true, (3, 3), "the newest template is untried"),
+            ("oN", 1, true, (3, 3), "no group has the newest template"),
             ("OON", 2, false, (3, 2), "the rollout has a surge group"),
         ] {
             let stopped = Stopped {

@@ -173,6 +173,8 @@ fn extra_groups_start_in_the_order_of_their_urgency() {
         ("younger, starting", replacing(-1, "--"), false, true),
         ("younger, waiting", in_turn(-1), false, true),
         ("lacking", lacking("bu"), false, true),
+        ("restarting", lacking("g-"), false, true),
+        ("lacking, loading", lacking("bb"), false, false),
         ("returning", returning("bu"), false, true),
         ("returning, loading", returning("bb"), false, false),
         ("returning, released", released(None), false, true),
@@ -345,6 +347,9 @@ fn index_that_does_not_fit_holds_no_node_and_tries_again() {
         (released.release_time, released.empty_nodes),
         (Some(at(10)), Some(1))
     );
+
+    let pending = next(&returning("uu"), &[], at(10)).entries.remove(0);
+    assert_eq!(pending.release_time, Some(at(10)));
 
     for (empty_nodes, second, starts) in [(1, 109, false), (2, 30, true), (1, 110, true)] {
         let own = returning("g-").with(|it| *it = released.clone());
