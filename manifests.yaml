@@ -227,7 +227,9 @@ spec:
                 - type: string
                 description: 'Number of slices (copies of all roles) that a rollout
                   updates at a time (alpha extension): a number, or a percentage of
-                  slices (rounded down, at least 1). Defaults to all slices.'
+                  slices (rounded down, at least 1). By default, all slices update
+                  at once, but one keeps serving if maxUnavailable lets a rollout
+                  stop all groups of a role.'
                 x-kubernetes-int-or-string: true
               minReadySeconds:
                 description: Seconds that all pods of a group must be ready before
@@ -19380,6 +19382,13 @@ spec:
                     description: Opaque identifier of the rollout.
                     type: string
                 type: object
+              servesWithUnreadyWorkers:
+                description: Whether a leader has been Ready although no group is,
+                  for example because the workers never pass their readiness probe
+                  (alpha extension). Until a group is ready, disruptionPolicy then
+                  adds no readiness gate, and startupDeadlineSeconds recreates no
+                  group with a Ready leader.
+                type: boolean
               state:
                 description: One-word summary of the set's state, such as Available,
                   RollingOut or NotServing (alpha extension). It is for display, so

@@ -76,7 +76,7 @@ spec:
                 anyOf:
                 - type: integer
                 - type: string
-                description: "Number of slices (copies of all roles) that a rollout updates at a time (alpha extension): a number, or a percentage of slices (rounded down, at least 1). Defaults to all slices."
+                description: "Number of slices (copies of all roles) that a rollout updates at a time (alpha extension): a number, or a percentage of slices (rounded down, at least 1). By default, all slices update at once, but one keeps serving if maxUnavailable lets a rollout stop all groups of a role."
                 x-kubernetes-int-or-string: true
               minReadySeconds:
                 description: >-

@@ -9466,6 +9466,13 @@ spec:
                     description: Opaque identifier of the rollout.
                     type: string
                 type: object
+              servesWithUnreadyWorkers:
+                description: >-
+                  Whether a leader has been Ready although no group is, for example because the
+                  workers never pass their readiness probe (alpha extension). Until a group is
+                  ready, disruptionPolicy then adds no readiness gate, and startupDeadlineSeconds
+                  recreates no group with a Ready leader.
+                type: boolean
               state:
                 description: >-
                   One-word summary of the set's state, such as Available, RollingOut or

@@ -311,7 +311,7 @@ pub fn check(configuration: &Configuration) -> Result<(), ConfigError> {
 }
 
 impl Configuration {
-    /// Applies the defaults that depend on another field or replace an empty string.
+    /// Applies the defaults that depend on another field or replace an empty string or a zero.
     fn with_defaults(mut self) -> Self {
         self.api_version = format!("{GROUP}/v1");
         let Health {
@@ -320,14 +320,26 @@ impl Configuration {
             liveness_endpoint_name: liveness,
         } = &mut self.health;
         let metrics = &mut self.metrics;
+        let (election, defaults) = (&mut self.leader_election, LeaderElection::default());
         for (field, default) in [
             (address, Health::default().health_probe_bind_address),
             (readiness, Health::default().readiness_endpoint_name),
             (liveness, Health::default().liveness_endpoint_name),
             (&mut metrics.bind_address, Metrics::default().bind_address),
             (&mut self.webhook.cert_dir, Webhook::default().cert_dir),
+            (&mut election.resource_lock, defaults.resource_lock),
+            (&mut election.resource_name, defaults.resource_name),
         ] {
             if field.is_empty() {
+                *field = default;
+            }
+        }
+        for (field, default) in [
+            (&mut election.lease_duration, defaults.lease_duration),
+            (&mut election.renew_deadline, defaults.renew_deadline),
+            (&mut election.retry_period, defaults.retry_period),
+        ] {
+            if field.0.is_zero() {
                 *field = default;
             }
         }

@@ -117,7 +117,7 @@ impl Webhooks {
                 };
                 let now = jiff::Timestamp::now();
                 PodPolicy {
-                    has_disruption_policy: cache.has_disruption_policy(lws),
+                    needs_readiness_gate: cache.gates_leaders(lws),
                     leader_denial: LeaderDenial::of(lws, cache, now),
                     avoided_nodes: AvoidedNodes::of(lws, revision, cache, now),
                 }

@@ -16,6 +16,14 @@ fn explicit_fields_override_only_their_defaults() {
         assert_eq!(read(body).unwrap(), expected, "{body}");
     };
     check("", |_| {});
+    check(
+        "leaderElection: {resourceLock: '', resourceName: '', leaseDuration: 0s}",
+        |_| {},
+    );
+    check(
+        "leaderElection: {renewDeadline: 0s, retryPeriod: 0s}",
+        |_| {},
+    );
     check("webhook: {port: 9444}", |config| config.webhook.port = 9444);
     check("health: {healthProbeBindAddress: ':38081'}", |config| {
         config.health.health_probe_bind_address = ":38081".into();

@@ -31,8 +31,8 @@ const MAX_WARNINGS: usize = 64;
 /// The cached inputs for admitting a new pod of one LeaderWorkerSet.
 #[derive(Debug, Default)]
 pub struct PodPolicy {
-    /// Whether the LeaderWorkerSet has a `disruptionPolicy`.
-    pub has_disruption_policy: bool,
+    /// Whether the set's leaders get a readiness gate for its `disruptionPolicy`.
+    pub needs_readiness_gate: bool,
     /// Which new leader pods to deny, so that other groups can use the ResourceQuota first.
     pub leader_denial: LeaderDenial,
     /// The nodes that the pod should avoid, because groups of its set kept failing there.
@@ -255,7 +255,7 @@ impl Webhook {
                     pod: object,
                     namespace,
                     random: random()?,
-                    has_disruption_policy: is_leader && policy.has_disruption_policy,
+                    needs_readiness_gate: is_leader && policy.needs_readiness_gate,
                     avoided_nodes: &policy.avoided_nodes,
                 };
                 match pod::mutate(&request, &capabilities) {

@@ -4,9 +4,9 @@ use std::fmt::Debug;
 
 use futures::{Stream, StreamExt as _};
 use kube::Api;
-use kube::runtime::WatchStreamExt as _;
 use kube::runtime::watcher::{self, Event, watcher};
 use lws_core::runtime::{WATCH_TIMEOUT_SECONDS, api_status, error_chain};
+use lws_watch::with_backoff;
 use serde::de::DeserializeOwned;
 
 /// Lists and watches one kind, retrying with backoff. An error that repeats is logged once.
@@ -19,7 +19,7 @@ where
 {
     let path = api.resource_url().to_owned();
     let mut last = LastError::default();
-    let events = watcher(api, config.timeout(WATCH_TIMEOUT_SECONDS)).default_backoff();
+    let events = with_backoff(watcher(api, config.timeout(WATCH_TIMEOUT_SECONDS)));
     events.inspect(move |event| {
         if last.update(event) {
             tracing::warn!(%path, error = %last.text, "watch failed; retrying");

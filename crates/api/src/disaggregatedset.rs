@@ -105,7 +105,8 @@ pub struct DisaggregatedSetSpec {
     #[schemars(range(min = 1, max = 100), extend("default" = 1))]
     pub slices: Option<i32>,
     /// Number of slices (copies of all roles) that a rollout updates at a time (alpha extension): a
-    /// number, or a percentage of slices (rounded down, at least 1). Defaults to all slices.
+    /// number, or a percentage of slices (rounded down, at least 1). By default, all slices update at
+    /// once, but one keeps serving if maxUnavailable lets a rollout stop all groups of a role.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_concurrent_slice_updates: Option<IntOrString>,
     /// Determines when a change of a replica count takes effect.

@@ -730,6 +730,11 @@ pub struct LeaderWorkerSetStatus {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = MAX_EVER_AVAILABLE_REVISIONS), extend("x-kubernetes-list-type" = "atomic"))]
     pub ever_available_revisions: Vec<String>,
+    /// Whether a leader has been Ready although no group is, for example because the workers never
+    /// pass their readiness probe (alpha extension). Until a group is ready, disruptionPolicy then
+    /// adds no readiness gate, and startupDeadlineSeconds recreates no group with a Ready leader.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub serves_with_unready_workers: bool,
     /// Revisions (versions of the template) whose groups were scheduled but do not start (alpha
     /// extension). The controller may delete the groups of a failing new revision to free nodes or
     /// quota for the old revision.

@@ -188,13 +188,19 @@ pub mod annotation {
     /// Name of the Volcano queue, on a set, a role or a pod template.
     pub const VOLCANO_QUEUE_NAME: &str = "scheduling.volcano.sh/queue-name";
     /// The highest tier of Volcano's network topology that a group may span.
-    pub const VOLCANO_HIGHEST_TIER: &str = "volcano.sh/network-topology-highest-tier-allowed";
+    pub const VOLCANO_HIGHEST_TIER: &str = "volcano.sh/network-topology-highest-tier";
+    /// Another name of [`VOLCANO_HIGHEST_TIER`], which Volcano itself does not read.
+    pub const VOLCANO_HIGHEST_TIER_ALLOWED: &str =
+        "volcano.sh/network-topology-highest-tier-allowed";
     /// Whether [`VOLCANO_HIGHEST_TIER`] is required (`hard`, the default) or preferred (`soft`).
     pub const VOLCANO_TOPOLOGY_MODE: &str = "volcano.sh/network-topology-mode";
     /// Prefix of the annotations that are copied to Volcano PodGroups.
     pub const VOLCANO_PREFIX: &str = "volcano.sh/";
     /// On a PersistentVolumeClaim: the UID of the LeaderWorkerSet that deletes it on scale-down.
     pub const DELETE_WHEN_SCALED: &str = "leaderworkerset.sigs.k8s.io/delete-when-scaled";
+    /// On a PersistentVolumeClaim: the UID of the DisaggregatedSet that deletes the claim once two
+    /// later revisions have been rolled out.
+    pub const DELETE_WHEN_REPLACED: &str = "leaderworkerset.sigs.k8s.io/delete-when-replaced";
     /// On a PersistentVolumeClaim: `true` once it has received the labels of its claim template.
     pub const TEMPLATE_LABELED: &str = "leaderworkerset.sigs.k8s.io/template-labeled";
     /// The user's description of a change, on a LeaderWorkerSet or DisaggregatedSet. Copied to its
@@ -318,6 +324,8 @@ pub const EXHAUSTED_FINALIZER: &str = "leaderworkerset.sigs.k8s.io/group-restart
 pub const REPLACEMENT_GATE: &str = "leaderworkerset.sigs.k8s.io/group-replacement";
 /// Readiness gate that keeps a pod unready until the rest of its group is ready.
 pub const GROUP_READY: &str = "leaderworkerset.sigs.k8s.io/group-ready";
+/// Finalizer that keeps a set until it owns no PersistentVolumeClaim that it must retain.
+pub const CLAIMS_FINALIZER: &str = "leaderworkerset.sigs.k8s.io/retain-claims";
 /// Finalizer that keeps a deleted ComputeDomain, and so reserves its name, while pods still use it.
 pub const COMPUTE_DOMAIN_FINALIZER: &str = "leaderworkerset.sigs.k8s.io/compute-domain-protection";
 /// Name of the resource claim through which a pod joins a ComputeDomain.

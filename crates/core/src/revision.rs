@@ -7,7 +7,7 @@
 
 pub(crate) mod ds_hash;
 pub(crate) mod fnv;
-mod go_json;
+pub(crate) mod go_json;
 mod normalize;
 mod schema_defaults;
 pub(crate) mod upstream_hash;

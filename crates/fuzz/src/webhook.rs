@@ -42,7 +42,7 @@ pub(crate) fn admit(
             pod,
             namespace: NAMESPACE,
             random: 7,
-            has_disruption_policy: false,
+            needs_readiness_gate: false,
             avoided_nodes: &Default::default(),
         };
         pod::mutate(&request, capabilities)

@@ -6,6 +6,7 @@ use std::{fs, io};
 
 use anyhow::{Context, Result, bail};
 use lws_api::names::{DS_GROUP, GROUP};
+use lws_core::admission::set::spelling::simplify;
 use lws_core::model::json::str_at;
 use serde_json::Value;
 
@@ -91,7 +92,7 @@ pub fn parse(text: &str) -> Result<Vec<Manifest>> {
     };
     let mut manifests = Vec::new();
     for mut document in documents {
-        normalize_numbers(&mut document);
+        simplify(&mut document);
         let objects = match document.get_mut("items") {
             Some(Value::Array(items)) => std::mem::take(items),
             _ => vec![document],
@@ -101,31 +102,6 @@ pub fn parse(text: &str) -> Result<Vec<Manifest>> {
         }
     }
     Ok(manifests)
-}
-
-/// Turns whole numbers such as `2.0` and `1e3` into integers, as kubectl sends them.
-fn normalize_numbers(value: &mut Value) {
-    match value {
-        Value::Number(number) if number.is_f64() => {
-            if let Some(Ok(integer)) = number
-                .as_f64()
-                .map(|float| float.to_string().parse::<i64>())
-            {
-                *number = integer.into();
-            }
-        }
-        Value::Array(items) => {
-            for item in items {
-                normalize_numbers(item);
-            }
-        }
-        Value::Object(fields) => {
-            for field in fields.values_mut() {
-                normalize_numbers(field);
-            }
-        }
-        _ => {}
-    }
 }
 
 /// Converts an object to a [`Manifest`]. Returns `None` for other kinds, and fails on an

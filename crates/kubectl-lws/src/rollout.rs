@@ -14,8 +14,8 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 use kube::api::{Api, DynamicObject, Patch};
+use kube::runtime::watcher;
 use kube::runtime::watcher::watch_object;
-use kube::runtime::{WatchStreamExt, watcher};
 use lws_api::disaggregatedset::{DisaggregatedSet, ReplicaStatus};
 use lws_api::leaderworkerset::{
     GroupIdentity, LeaderWorkerSet, LeaderWorkerSetSpec, LeaderWorkerSetStatus,
@@ -576,8 +576,7 @@ where
     if done.is_some() || !watch {
         return Ok(done);
     }
-    let changes = watch_object(api, &name.name)
-        .default_backoff()
+    let changes = lws_watch::with_backoff(watch_object(api, &name.name))
         .map_ok(|found| found.map(|found| found.object));
     follow_changes(changes, name, first, observe)
         .await

@@ -10,7 +10,7 @@ use futures::{FutureExt, StreamExt};
 use k8s_openapi::api::core::v1::Pod;
 use kube::Resource;
 use kube::api::{Api, PartialObjectMeta};
-use kube::runtime::{WatchStreamExt, watcher};
+use kube::runtime::watcher;
 use lws_core::runtime::{api_status, error_chain};
 use serde::de::DeserializeOwned;
 use tokio::time::{sleep, timeout};
@@ -33,8 +33,7 @@ pub fn objects<K>(api: Api<K>, config: watcher::Config, description: String) -> 
 where
     K: Resource + Clone + Debug + DeserializeOwned + Send + 'static,
 {
-    watcher(api, config)
-        .default_backoff()
+    lws_watch::with_backoff(watcher(api, config))
         .filter_map(move |event| {
             ready(match event {
                 // Report the initial list as a single change, once it is complete.

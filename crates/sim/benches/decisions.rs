@@ -30,7 +30,7 @@ fn pod_admission(criterion: &mut Criterion) {
                 pod: &pod,
                 namespace: "default",
                 random: 1,
-                has_disruption_policy: false,
+                needs_readiness_gate: false,
                 avoided_nodes: &Default::default(),
             };
             let patch = pod::mutate(&request, &Capabilities::default()).unwrap();

@@ -19,6 +19,7 @@ pub(crate) mod disruption;
 pub mod ds;
 pub(crate) mod failure_policy;
 pub mod gang;
+pub(crate) mod last_group;
 pub(crate) mod objects;
 pub(crate) mod ready_leaders;
 pub(crate) mod repeated_deletions;
@@ -93,6 +94,8 @@ pub enum Invariant {
     MaxUnavailable,
     /// A rollout removes an old group whose leader is Ready only within `maxUnavailable`.
     ReadyLeadersKept,
+    /// A rollout or a scale-down stops the last serving group only to free capacity that is needed.
+    LastGroupKept,
     /// A rollout stays within `maxSurge` and keeps surge groups while it needs them. Surge
     /// evictions have the same limit, but may add one group even if `maxSurge` is 0.
     MaxSurge,

@@ -138,6 +138,8 @@ pub enum Mutant {
     KeepsPendingSurgeGroups,
     /// Lets a rollout treat every leader as unready unless its workers are ready too.
     IgnoresReadyLeaders,
+    /// Lets the limits alone decide whether the last serving group stays.
+    StopsTheLastGroup,
     /// Allows an eviction as soon as its surge eviction has begun.
     EvictsBeforeTheSurgeGroupServes,
 }
@@ -188,6 +190,7 @@ impl Mutation {
                     }
                 }
             }
+            Some(StopsTheLastGroup) => snapshot.last_group = Default::default(),
             Some(IgnoresPredecessors) => snapshot.gates = Default::default(),
             Some(IgnoresStartOrder) => snapshot.gates.order = None,
             Some(IgnoresTerminatingGroups) => {

@@ -32,6 +32,7 @@ mod combined;
 mod compute_domains;
 mod corrections;
 mod crashes;
+mod defaults;
 pub mod differential;
 mod disruption;
 mod drains;
@@ -122,6 +123,7 @@ pub fn suite(name: &str) -> Vec<Scenario> {
         "other_writers" => other_writers::scenarios(),
         "reclaims" => reclaims::scenarios(),
         "combined" => combined::scenarios(),
+        "defaults" => defaults::scenarios(),
         "differential" => differential::scenarios(),
         "incidents" => incidents::scenarios(),
         "corrections" => corrections::scenarios(),

@@ -64,6 +64,7 @@ mod features {
         mod schema;
         mod status;
         mod subgroups_and_tpus;
+        mod usual_input;
     }
 }
 

@@ -6,6 +6,7 @@ mod capacity {
     mod claims;
     mod corrections;
     mod faulty_nodes;
+    mod last_group;
     mod precedence;
     mod priority;
     mod reclaims;

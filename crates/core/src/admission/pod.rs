@@ -43,7 +43,7 @@ pub struct PodRequest<'a> {
     /// Whether the pod is the leader of a LeaderWorkerSet with a `disruptionPolicy`, and so needs
     /// the `group-ready` readiness gate. False if the cache does not have the policy yet. The
     /// PodDisruptionBudget also handles leaders without that gate.
-    pub has_disruption_policy: bool,
+    pub needs_readiness_gate: bool,
     /// The nodes that the pod should avoid, because groups of its LeaderWorkerSet kept failing
     /// there.
     pub avoided_nodes: &'a AvoidedNodes,
@@ -128,7 +128,7 @@ pub fn mutate(
         MemberRole::Leader => identify_leader(&mut pod, request.random)?,
         MemberRole::Worker => identify_worker(&mut pod, size)?,
     }
-    if request.has_disruption_policy && size > 1 {
+    if request.needs_readiness_gate && size > 1 {
         add_readiness_gate(&mut pod);
     }
     avoid_nodes(&mut pod, request.avoided_nodes);

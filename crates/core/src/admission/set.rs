@@ -1,6 +1,7 @@
 //! Admits a LeaderWorkerSet or DisaggregatedSet, by running the mutation and validation steps in
 //! order.
 
+mod claim_finalizer;
 pub mod compute_domain;
 mod copied_annotations;
 pub mod disabled;
@@ -12,6 +13,7 @@ pub(crate) mod overrides;
 mod pause;
 pub mod restart_time;
 pub mod schema;
+pub mod spelling;
 mod volcano;
 mod write_back;
 
@@ -71,6 +73,7 @@ pub fn mutate(
     // Leave the spec of a terminating set alone. The schema could reject a changed spec, which
     // would block the removal of finalizers.
     if !is_terminating(new) {
+        spelling::repair(kind, &mut set);
         // Skip these mutations for requests of the lws controllers, which only store their state or
         // write a child LeaderWorkerSet. An invalid annotation, stored by upstream or added by a
         // policy engine, must not block those requests.
@@ -80,6 +83,9 @@ pub fn mutate(
                 warnings.extend(restart_time::keep(&mut set, old));
             }
             warnings.extend(overrides::apply(kind, &mut set, old, field_manager)?);
+        }
+        if let Some(old) = old {
+            claim_finalizer::add(&mut set, old);
         }
         if kind == Kind::LeaderWorkerSet {
             lws::default(&mut set);

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use lws_api::leaderworkerset::GroupIdentity;
-use lws_api::names::annotation;
+use lws_api::names::{annotation, ds_label};
 
 use super::change::{Delta, Object, Objects, deltas, in_namespace};
 use super::index::Index;
@@ -47,6 +47,18 @@ impl Cache {
             .and_then(|key| self.disaggregated_set(&key));
         lws.spec.disruption_policy.is_some()
             || ds.is_some_and(|ds| ds.disruption_policy_of(lws).is_some())
+    }
+
+    /// Returns whether new leaders of `lws` get the `group-ready` readiness gate for a
+    /// `disruptionPolicy`. They would never become Ready if the set, or its role in another revision
+    /// or slice, serves with unready workers.
+    pub fn gates_leaders(&self, lws: &Lws) -> bool {
+        let role = lws.meta.label(ds_label::ROLE);
+        let mut same_role = self
+            .peers_of(lws)
+            .filter(|it| it.meta.label(ds_label::ROLE) == role);
+        self.has_disruption_policy(lws)
+            && !same_role.any(|it| it.status.serves_with_unready_workers)
     }
 
     /// Returns whether `pod` has the name of an earlier pod that a drain may still be trying to

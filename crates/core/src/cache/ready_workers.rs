@@ -39,6 +39,14 @@ impl Cache {
         sts
     }
 
+    /// Returns whether the group of `leader` is ready, by the cached pods.
+    pub(crate) fn is_group_ready(&self, leader: &Pod) -> bool {
+        let sts = self
+            .worker_sts_of(leader)
+            .map(|it| self.with_ready_workers(it));
+        crate::model::GroupView::new(leader, sts.as_deref()).is_ready()
+    }
+
     /// Updates the index of ready workers. Enqueues the group and its LeaderWorkerSet when the last
     /// worker becomes ready or the first one becomes unready.
     pub(super) fn index_ready_worker(&mut self, delta: &Delta<Pod>, triggers: &mut Triggers) {

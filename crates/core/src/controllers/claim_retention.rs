@@ -2,9 +2,13 @@
 //! of a LeaderWorkerSet (LWS) to which it applies.
 
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
+use lws_api::names::CLAIMS_FINALIZER;
+use serde_json::json;
 
-use crate::model::{Ds, Kind, Lws, Uid, VolumeClaim};
+use crate::model::{Ds, Kind, Lws, Meta, Uid, VolumeClaim};
+use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::ownership::group_name;
+use crate::plan::{Intent, OnError, Reason, Step};
 
 /// Which fields of `persistentVolumeClaimRetentionPolicy` are set to `Delete`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -59,4 +63,39 @@ pub(super) fn group_of(lws: &Lws, policy_owner: &Uid, claim: &VolumeClaim) -> Op
         return None;
     }
     Some(group)
+}
+
+/// Returns the step that removes the controller reference of `claim`.
+pub(super) fn remove_owner(claim: &VolumeClaim) -> Step {
+    let patch = MetadataPatch::OwnerReferences(claim.other_owners.unpack());
+    let intent = Intent::patch_unchanged(Kind::PersistentVolumeClaim, &claim.meta, patch.body());
+    Step::new(Reason::ClaimDiffers, intent)
+}
+
+/// Returns the writes that end the wait of a `set` with the [`CLAIMS_FINALIZER`]. `retained` are the
+/// claims whose `whenDeleted` is `Retain`.
+///
+/// The finalizer is removed once the set owns none of them. Until the set is deleted, the usual
+/// reconcile of its claims removes the owner references.
+// Test: `deletion_right_after_a_change_to_retain`.
+pub(super) fn finalize<'a>(
+    kind: Kind,
+    set: &Meta,
+    retained: impl Iterator<Item = &'a VolumeClaim>,
+) -> Vec<Step> {
+    if !set.has_finalizer(CLAIMS_FINALIZER) {
+        return Vec::new();
+    }
+    let owned = Vec::from_iter(
+        retained.filter(|it| it.meta.is_controlled_by(&set.uid) && !it.meta.is_terminating()),
+    );
+    if !owned.is_empty() {
+        let released = owned.into_iter().filter(|_| set.is_terminating());
+        return released
+            .map(|it| remove_owner(it).on_error(OnError::Continue))
+            .collect();
+    }
+    let others = Vec::from_iter(set.finalizers.iter().filter(|it| *it != CLAIMS_FINALIZER));
+    let intent = Intent::patch_unchanged(kind, set, json!({"metadata": {"finalizers": others}}));
+    vec![Step::new(Reason::ClaimDiffers, intent)]
 }

@@ -182,7 +182,7 @@ pub fn reclaimable(lws: &Lws, cache: &Cache) -> Vec<(Members, Arc<str>)> {
             revision.key != own.key && (has_priority || (is_stalled && revision.order > own.order))
         };
         let mut others = waiting.iter().filter(comes_first);
-        if let Some(other) = others.find(|other| holder.occupies(&other.capacity)) {
+        if let Some(other) = others.find(|other| other.capacity.could_use(&holder.members)) {
             reclaimable.push((holder.members, other.name.clone()));
         }
     }

@@ -298,7 +298,8 @@ fn rollout(set: &Set<'_>, capacities: &Capacities<'_>, assumed: bool) -> Predict
     let has_capacity = fits_in(set.updating_slices);
     let previous = set.previous();
     let old = previous.as_ref().unwrap_or(set);
-    let stopped = if set.updating_slices < set.slices.min(old.slices) {
+    let keeps_a_slice = set.updating_slices < set.slices.min(old.slices) || set.keeps_one_slice;
+    let stopped = if keeps_a_slice {
         PredictedOutcome::Degraded
     } else {
         PredictedOutcome::Down {

@@ -105,6 +105,8 @@ pub(super) struct Set<'a> {
     pub slices: u64,
     /// The number of slices that a rollout updates at once, which is at least 1.
     pub updating_slices: u64,
+    /// Whether a rollout that can stop a slice leaves the last serving one until another serves.
+    pub keeps_one_slice: bool,
     /// The topology key of `placementPolicy`, if each slice is limited to one domain.
     pub slice_topology: Option<String>,
     /// Whether `partition` is above 0, so that a rollout would not update all groups.
@@ -166,6 +168,7 @@ impl<'a> Set<'a> {
         if controller == Controller::Upstream {
             // A manifest can have fields that upstream's CRDs would drop.
             set.updating_slices = set.slices;
+            set.keeps_one_slice = false;
             for unit in &mut set.units {
                 unit.spec.failure_policy = None;
                 unit.spec.disruption_policy = None;
@@ -219,6 +222,7 @@ impl<'a> Set<'a> {
             empty_units: Vec::new(),
             slices: 1,
             updating_slices: 1,
+            keeps_one_slice: false,
             slice_topology: None,
             has_partition,
             overrides: overrides::keys(subject.kind, subject.object),
@@ -269,8 +273,8 @@ impl<'a> Set<'a> {
             }
         }
         let slices = u64::from(unsigned(ds.spec.slices()));
-        let limit = SlicePacing::from_spec(&ds.spec).max_updating;
-        let limit = limit.and_then(|it| u64::try_from(it).ok());
+        let pacing = SlicePacing::from_spec(&ds.spec);
+        let limit = pacing.max_updating.and_then(|it| u64::try_from(it).ok());
         let topology = ds.spec.placement_topology();
         let is_confined = ds.spec.placement_type() != PlacementType::None && !topology.is_empty();
         Some(Self {
@@ -282,6 +286,7 @@ impl<'a> Set<'a> {
             empty_units: Vec::new(),
             slices,
             updating_slices: limit.unwrap_or(slices).min(slices),
+            keeps_one_slice: pacing.keeps_one_serving,
             slice_topology: is_confined.then(|| topology.to_owned()),
             has_partition: false,
             overrides: overrides::keys(subject.kind, subject.object),

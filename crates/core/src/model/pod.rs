@@ -442,6 +442,9 @@ impl From<wire::WirePod> for Pod {
         let conditions = PodConditions::new(status.conditions.as_deref().unwrap_or_default());
         let removal = condition(DISRUPTION_TARGET).or(condition(TERMINATION_TARGET));
         let disruption = removal.and_then(|c| c.reason.clone());
+        // The channel of a ComputeDomain is no scarce device.
+        let mut device_claims = spec.resource_claims.iter().flatten();
+        let claims_devices = device_claims.any(|it| it.name != COMPUTE_DOMAIN_CLAIM);
         Self {
             restarts: restarts(&spec, &status),
             blocked_container: BlockedContainer::first(&status),
@@ -497,7 +500,7 @@ impl From<wire::WirePod> for Pod {
             scheduling_failed: failure.is_some(),
             scheduler_report: failure
                 .and_then(|c| c.message.as_deref())
-                .map(|message| Box::new(SchedulerReport::parse(message))),
+                .map(|message| Box::new(SchedulerReport::parse(message, claims_devices))),
             group_ready: reported(GROUP_READY).map(|c| c.status == "True"),
             conditions,
             priority: spec.priority.unwrap_or_default(),

@@ -98,6 +98,12 @@ impl ApiDenial {
     }
 }
 
+/// Returns whether an admission webhook or a ValidatingAdmissionPolicy has denied a request. Unlike
+/// the API server's own checks, they may treat the manager differently from Kubernetes' controllers.
+pub(super) fn is_by_policy(message: &str) -> bool {
+    message.contains("denied the request") || message.contains("ValidatingAdmissionPolicy")
+}
+
 /// Formats a message like the one with which the ResourceQuota `name` denies a request. `amounts`
 /// are the requested quantity of `resource`, the used quantity and the hard limit.
 pub(super) fn quota_denial(name: &str, resource: &str, amounts: [&Quantity; 3]) -> String {

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::model::json::str_at;
 use crate::model::{Kind, Meta, Target, Uid, wire};
-use crate::plan::denial::ApiDenial;
+use crate::plan::denial::{ApiDenial, is_by_policy};
 use crate::plan::dropped_fields::with_free_name;
 use crate::plan::outcome::{ErrorKind, Expectation, Failure, Outcome, StepResult, Written};
 use crate::plan::ownership::{Ownership, classify};
@@ -165,6 +165,8 @@ enum Stage {
     /// A dry run failed with `AlreadyExists` and returned no object. It is repeated with a
     /// generated name, to see which fields the API server drops.
     RepeatingDryRun,
+    /// A policy denied a dry run with this failure, so the pod of the running template is tried.
+    ComparingDryRun(Failure, Arc<Value>),
     /// The object is being read before an apply, to convert the `managedFields` entry of its
     /// creation to `Apply`.
     ReadingManagedFields,
@@ -230,6 +232,10 @@ impl Executor {
                 },
                 other => other,
             },
+            (Stage::ComparingDryRun(_, body), _) => Request::DryRun {
+                target,
+                body: body.clone(),
+            },
             (Stage::ReadingExisting | Stage::ReadingManagedFields, _) => Request::Read { target },
             (Stage::UpgradingBeforeApply(body) | Stage::UpgradingAfterCreate(body), _) => {
                 Request::Patch {
@@ -275,6 +281,13 @@ impl Executor {
             // first dry run has already passed admission.
             (Stage::RepeatingDryRun, answer) => {
                 self.handle_success(&step, answer.unwrap_or_default())
+            }
+            (Stage::ComparingDryRun(failure, _), answer) => {
+                let denial = match answer {
+                    Err(other) if other.message == failure.message => ApiDenial::MissingPermission,
+                    Ok(_) | Err(_) => ApiDenial::from_message(&failure.message),
+                };
+                self.handle_denial(&step, failure, denial)
             }
             (Stage::ReadingExisting, Ok(object)) => self.check_existing(&step, object),
             (Stage::ReadingManagedFields, Ok(object)) => self.upgrade_before_apply(&step, &object),
@@ -438,7 +451,19 @@ impl Executor {
     }
 
     fn handle_rejection(&mut self, step: &Step, failure: Failure) {
+        if let Intent::DryRun {
+            running: Some(pod), ..
+        } = &step.intent
+            && is_by_policy(&failure.message)
+        {
+            self.stage = Stage::ComparingDryRun(failure, pod.clone());
+            return;
+        }
         let denial = ApiDenial::from_message(&failure.message);
+        self.handle_denial(step, failure, denial);
+    }
+
+    fn handle_denial(&mut self, step: &Step, failure: Failure, denial: ApiDenial) {
         match &step.intent {
             Intent::DryRun {
                 on_unauthorized, ..

@@ -40,6 +40,9 @@ pub enum Intent {
         /// For a StatefulSet or Deployment: the pod template that was sent, and the warning to
         /// record if the API server drops one of its fields.
         on_dropped: Option<Arc<(ExpectedTemplate, Event)>>,
+        /// For a pod: the same pod from the running template. If an admission policy denies both
+        /// alike, that counts as a missing permission, and says nothing about the new template.
+        running: Option<Arc<Value>>,
     },
     /// Lists the ResourceQuotas of a namespace. The step fails like a rejected dry run if one group
     /// alone exceeds a hard limit. It succeeds if lws lacks the permission to list quotas.
@@ -143,12 +146,14 @@ impl Intent {
         body: Value,
         on_unauthorized: Event,
         on_dropped: Option<(ExpectedTemplate, Event)>,
+        running: Option<Value>,
     ) -> Self {
         Self::DryRun {
             target,
             body: Arc::new(body),
             on_unauthorized: Box::new(on_unauthorized),
             on_dropped: on_dropped.map(Arc::new),
+            running: running.map(Arc::new),
         }
     }
 

@@ -34,6 +34,12 @@ static STRUCTS: LazyLock<BTreeMap<&str, Vec<GoField>>> = LazyLock::new(|| {
     structs
 });
 
+/// Returns the Go type of the field `name` of a struct.
+pub(crate) fn field_type(parent: &str, name: &str) -> Option<&'static str> {
+    let field = STRUCTS.get(parent)?.iter().find(|it| it.name == name)?;
+    Some(field.go_type)
+}
+
 /// Returns the JSON that Go writes for `value`. `go_type` is a type from `go_fields.txt`, such as
 /// `[]Role`.
 ///

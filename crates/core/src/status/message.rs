@@ -17,6 +17,9 @@ pub fn sentences(message: &str) -> usize {
 pub(crate) const SPLIT_CAPACITY_REMEDY: &str = "If the slices wait for each other because they \
     have split the free capacity, add capacity, or undo the rollout and repeat it with \
     maxConcurrentSliceUpdates: 1";
+/// The remedy for a rollout whose last serving slice waits for slices that lack capacity.
+pub(crate) const LAST_SLICE_REMEDY: &str = "If the new groups need the capacity of the last serving \
+    slice, set maxConcurrentSliceUpdates: 100%, which interrupts serving";
 /// The start of the remedy for a rollout that `maxUnavailable` blocks. The fields to raise follow.
 pub(crate) const RAISE_LIMITS_REMEDY: &str =
     "If the new groups need the capacity or the volumes of the old ones, raise";
@@ -24,7 +27,9 @@ pub(crate) const RAISE_LIMITS_REMEDY: &str =
 /// Returns the remedy for a blocked rollout, if the `message` of a DisaggregatedSet ends with one.
 pub fn rollout_remedy(message: &str) -> Option<&str> {
     let (_, last) = message.rsplit_once(". ")?;
-    (last == SPLIT_CAPACITY_REMEDY || last.starts_with(RAISE_LIMITS_REMEDY)).then_some(last)
+    ([SPLIT_CAPACITY_REMEDY, LAST_SLICE_REMEDY].contains(&last)
+        || last.starts_with(RAISE_LIMITS_REMEDY))
+    .then_some(last)
 }
 
 /// Formats the end of the advice "raise maxUnavailable of `unit` to `value`". `unit` names a role

@@ -35,6 +35,7 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
         #[serde(skip_serializing_if = "Vec::is_empty")]
         recent_failures: &'a Vec<RecentFailure>,
         ever_available_revisions: Option<&'a Vec<String>>,
+        serves_with_unready_workers: Option<bool>,
         failing_revisions: Option<&'a Vec<FailingRevision>>,
         unreplaced_groups: Option<&'a Vec<String>>,
         hpa_pod_selector: Option<&'a String>,
@@ -53,6 +54,7 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
         observed_generation,
         recent_failures,
         ever_available_revisions,
+        serves_with_unready_workers,
         failing_revisions,
         unreplaced_groups,
         // Leave these fields out of the patch, because the capacity controller writes them.
@@ -71,6 +73,7 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
         replicas: NonZeroI32::new(*replicas),
         recent_failures,
         ever_available_revisions: non_empty(ever_available_revisions),
+        serves_with_unready_workers: serves_with_unready_workers.then_some(true),
         failing_revisions: non_empty(failing_revisions),
         unreplaced_groups: non_empty(unreplaced_groups),
         hpa_pod_selector: non_empty(hpa_pod_selector),

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta, OwnerReference, Time};
 use lws_api::dry_run::DryRunFailure;
-use lws_api::leaderworkerset::GroupIdentity;
+use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSetSpec};
 use lws_api::names::{annotation, label};
 use lws_api::template::PodTemplate;
 use serde_json::{Value, json};
@@ -117,8 +117,14 @@ pub(crate) fn is_skipped(object: &Meta) -> bool {
 }
 
 /// Returns the dry runs for a revision. If one fails, all later steps of the plan are skipped.
-/// Events are about `set`, which is `lws` or its DisaggregatedSet.
-pub(crate) fn steps(set: impl Into<Reference>, lws: &Lws, revision: &str) -> Vec<Step> {
+/// Events are about `set`, which is `lws` or its DisaggregatedSet. `running` is the spec that the
+/// revision replaces.
+pub(crate) fn steps(
+    set: impl Into<Reference>,
+    lws: &Lws,
+    revision: &str,
+    running: Option<&LeaderWorkerSetSpec>,
+) -> Vec<Step> {
     let note = format!("Revision {revision} is rolled out without a complete dry run");
     let set: Reference = set.into();
     let forbidden = Event::warning(set.clone(), "DryRunForbidden", Action::Ignore, note);
@@ -131,7 +137,8 @@ pub(crate) fn steps(set: impl Into<Reference>, lws: &Lws, revision: &str) -> Vec
         );
         let dropped = Event::warning(set.clone(), "TemplateFieldsDropped", Action::Ignore, note);
         let on_dropped = expected_template(&body).map(|expected| (expected, dropped));
-        Intent::dry_run(target, body, forbidden.clone(), on_dropped)
+        let running = running.and_then(|spec| running_pod(lws, spec, revision, &target));
+        Intent::dry_run(target, body, forbidden.clone(), on_dropped, running)
     });
     let leader = lws.key().sibling(&format!("{}-0", lws.key().name));
     let quotas = Intent::CheckQuotas {
@@ -145,6 +152,28 @@ pub(crate) fn steps(set: impl Into<Reference>, lws: &Lws, revision: &str) -> Vec
             .on_error(OnError::SkipToStatus)
     };
     dry_runs.chain([quotas]).map(step).collect()
+}
+
+/// Builds the pod `target` from the `running` spec. Returns `None` if `target` is no pod.
+fn running_pod(
+    lws: &Lws,
+    running: &LeaderWorkerSetSpec,
+    revision: &str,
+    target: &Target,
+) -> Option<Value> {
+    if target.kind != Kind::Pod {
+        return None;
+    }
+    let mut spec = running.clone();
+    spec.leader_worker_template.size = lws.spec.leader_worker_template.size;
+    let objects = objects(
+        &Lws {
+            spec,
+            ..lws.clone()
+        },
+        revision,
+    );
+    Some(objects.into_iter().find(|(it, _)| it == target)?.1)
 }
 
 /// Returns the pod template that the API server should return from the dry run of a StatefulSet or
@@ -480,7 +509,7 @@ mod tests {
     /// Executes the dry runs of a set whose objects exist. `answer` gets those with a free name.
     fn execute_with_taken_names(answer: impl Fn(Value) -> Result<Value, Failure>) -> Outcome {
         let lws = default_lws();
-        let mut executor = Executor::new(steps(&lws, &lws, "r1"));
+        let mut executor = Executor::new(steps(&lws, &lws, "r1", None));
         while let Some(request) = executor.next_request() {
             executor.handle_response(match &request {
                 Request::DryRun { body, .. } if body["metadata"]["name"].is_null() => {
@@ -505,6 +534,46 @@ mod tests {
         for event in &outcome.events {
             assert_eq!(event.reason, "TemplateFieldsDropped");
             assert!(event.note.ends_with(": spec.containers[0].image"));
+        }
+    }
+
+    #[test]
+    fn denial_by_a_policy_counts_unless_the_running_template_gets_it_too() {
+        let policy = "ValidatingAdmissionPolicy 'p' with binding 'b' denied request: no";
+        let webhook = r#"admission webhook "w" denied the request: no"#;
+        let built_in = r#"violates PodSecurity "restricted:latest""#;
+        for (of_new, of_running, passes) in [
+            (policy, Some(policy), true),
+            (webhook, Some(webhook), true),
+            (policy, Some(webhook), false),
+            (policy, None, false),
+            // The pods could not be created by any client, so a rollout would stop the model.
+            (built_in, Some(built_in), false),
+        ] {
+            let lws = default_lws();
+            let mut running = lws.spec.clone();
+            let pod = json!({"spec": {"containers": [], "priorityClassName": "running"}});
+            running.leader_worker_template.leader_template = None;
+            running.leader_worker_template.worker_template = PodTemplate::new(pod);
+            let mut executor = Executor::new(steps(&lws, &lws, "r1", Some(&running)));
+            while let Some(request) = executor.next_request() {
+                executor.handle_response(match &request {
+                    Request::DryRun { target, body } if target.kind == Kind::Pod => {
+                        let is_running = body["spec"]["priorityClassName"] == "running";
+                        let denial = if is_running { of_running } else { Some(of_new) };
+                        denial.map_or(Ok(json!({})), |it| Err(failure(ErrorKind::Rejected, it)))
+                    }
+                    Request::DryRun { body, .. } => Ok((**body).clone()),
+                    _ => Ok(json!({"items": []})),
+                });
+            }
+            let outcome = executor.finish();
+            assert_eq!(outcome.is_complete(), passes, "{of_new}, {of_running:?}");
+            let is_reported = outcome
+                .events
+                .iter()
+                .any(|it| it.reason == "DryRunForbidden");
+            assert_eq!(is_reported, passes);
         }
     }
 

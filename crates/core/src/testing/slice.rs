@@ -287,6 +287,7 @@ impl SliceModel {
     /// Builds the planner's input.
     pub fn rollout(&self) -> SliceRollout {
         let mut rollout = SliceRollout {
+            is_reclaimable_abandoned: false,
             policy: self.policy,
             scale_up_policy: self.scale_up_policy,
             roles: self.roles.clone(),

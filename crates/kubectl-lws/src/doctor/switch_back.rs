@@ -12,7 +12,8 @@ use kube::api::{ApiResource, DynamicObject, ListParams};
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::extensions::{PLACEMENT_POLICY, added_fields, specs};
 use lws_api::names::{
-    GROUP_READY, REPLACEMENT_GATE, annotation, ds_annotation, ds_label, label, role,
+    CLAIMS_FINALIZER, GROUP_READY, REPLACEMENT_GATE, annotation, ds_annotation, ds_label, label,
+    role,
 };
 use lws_core::controllers::disaggregatedset::revision::upstream_hash;
 use lws_core::model::json::list_at;
@@ -334,6 +335,12 @@ fn in_set(set: &Value) -> Vec<Obstacle> {
             "resume or undo the rollout; upstream would continue it",
         ));
     }
+    if list_at(set, "/metadata/finalizers").contains(&CLAIMS_FINALIZER.into()) {
+        obstacles.push((
+            format!("it has the finalizer {CLAIMS_FINALIZER}"),
+            "wait until lws has released the claims; upstream would never remove the finalizer",
+        ));
+    }
     if set.get_annotation(annotation::OVERRIDES).is_some() {
         obstacles.push((
             format!("it has the annotation {}", annotation::OVERRIDES),
@@ -488,6 +495,15 @@ mod tests {
             let set = json!({"spec": {"roles": [role]}});
             assert_eq!(facts(&set).recent_field, expected, "{set}");
         }
+    }
+
+    #[test]
+    fn lists_the_finalizer_that_retains_claims() {
+        let set = json!({"metadata": {"finalizers": [CLAIMS_FINALIZER]}});
+        assert_eq!(
+            problems(in_set(&set)),
+            [format!("it has the finalizer {CLAIMS_FINALIZER}")]
+        );
     }
 
     #[test]

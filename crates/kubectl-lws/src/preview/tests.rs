@@ -247,7 +247,7 @@ fn forecast_warns_if_no_revision_has_every_role() {
 #[test]
 fn forecast_warns_if_all_slices_can_be_down_at_once() {
     for (before, after, expected) in [
-        ("slices: 3", "slices: 3", Outage::Always),
+        ("slices: 3", "slices: 3", Outage::Never),
         (
             "slices: 3",
             "slices: 3, maxConcurrentSliceUpdates: 3",

@@ -14,6 +14,8 @@ pub const MISTYPED: &str = "mistyped";
 pub const CRASHING: &str = "crashing";
 /// Image that works, but whose workers have a sidecar that the kubelet cannot pull.
 pub const BROKEN_SIDECAR: &str = "broken-sidecar";
+/// Image whose workers run, but never become ready.
+pub const UNREADY_WORKERS: &str = "unready-workers";
 /// Image whose pods an admission policy denies.
 pub const FORBIDDEN: &str = "forbidden";
 /// Image whose container crashes 20 seconds after it becomes ready.
@@ -110,7 +112,9 @@ pub fn next(pod: &Value) -> Option<Event> {
         .or_else(|| crash_time(pod).map(|_| Event::Restart)),
         Some("Running") => {
             let image = pod["spec"]["containers"][0]["image"].as_str();
-            (image != Some(BROKEN) && label(pod, UNREADY_LABEL).is_empty()).then_some(Event::Ready)
+            let hangs =
+                image == Some(BROKEN) || (image == Some(UNREADY_WORKERS) && !is_leader(pod));
+            (!hangs && label(pod, UNREADY_LABEL).is_empty()).then_some(Event::Ready)
         }
         _ if cannot_pull(pod) && pod["status"]["containerStatuses"].is_array() => None,
         _ => Some(Event::Start),

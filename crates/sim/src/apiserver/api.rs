@@ -129,7 +129,8 @@ pub fn create(store: &mut Store, by: &'static str, key: Key, mut body: Value) ->
     store.create(by, key, body)
 }
 
-/// Runs the whole mutating webhook on a set that has the annotation `overrides`.
+/// Runs the whole mutating webhook on a set that has the annotation `overrides`, or had a retention
+/// policy.
 fn merge_overrides(
     kind: Kind,
     new: &mut Value,
@@ -141,7 +142,8 @@ fn merge_overrides(
         Kind::DisaggregatedSet => model::Kind::DisaggregatedSet,
         _ => return Ok(()),
     };
-    if new["metadata"]["annotations"][annotation::OVERRIDES].is_string() {
+    let had_policy = old.is_some_and(|it| it["spec"].to_string().contains("whenDeleted"));
+    if had_policy || new["metadata"]["annotations"][annotation::OVERRIDES].is_string() {
         let mutated = set::mutate(kind, new, old, apiserver::apply::manager(by));
         *new = mutated
             .map_err(|errors| rejected(errors.to_string()))?
@@ -170,7 +172,10 @@ fn admit_pod(store: &Store, namespace: &str, pod: &mut Value) -> Result<(), Fail
         pod,
         namespace,
         random: store.version().into(),
-        has_disruption_policy: lws.is_some_and(|lws| !lws["spec"]["disruptionPolicy"].is_null()),
+        needs_readiness_gate: lws.is_some_and(|lws| {
+            !lws["spec"]["disruptionPolicy"].is_null()
+                && lws["status"]["servesWithUnreadyWorkers"] != true
+        }),
         avoided_nodes: &store.avoided_nodes,
     };
     let patch =

@@ -47,7 +47,8 @@ pub(super) fn check_deletion(store: &Store, commit: &Commit) -> Result<(), Viola
             label(child, ds_label::SLICE).parse().unwrap_or(0) < number(resource, "/spec/slices")
         });
         let is_desired = has_slice && group < number(spec, "/replicas");
-        if is_desired {
+        // The claim of a surge group goes with its index too.
+        if is_desired || !exists {
             desired_by = Some(uid(resource));
         }
         let is_deleted = entry.change == Change::Deleted || is_terminating(resource);
@@ -68,8 +69,9 @@ pub(super) fn check_deletion(store: &Store, commit: &Commit) -> Result<(), Viola
     ))
 }
 
-/// Returns whether both rules are `Delete` in `child` and in the `spec` of its role, and another
-/// revision in the child's slice has all the ready groups that the spec asks for, with its image.
+/// Returns whether another revision in the child's slice has all the ready groups that `spec` asks
+/// for, with its image. Also, both rules must be `Delete` in `child` and in `spec`, or `whenDeleted`
+/// is and an earlier rollout has removed the child.
 fn is_replaced(store: &Store, child: &Value, spec: &Value) -> bool {
     let always_deletes = |spec: &Value| {
         let policy = &spec["leaderWorkerTemplate"]["persistentVolumeClaimRetentionPolicy"];
@@ -84,8 +86,11 @@ fn is_replaced(store: &Store, child: &Value, spec: &Value) -> bool {
             && is_same(ds_label::SLICE)
             && !is_same(ds_label::REVISION)
     });
-    always_deletes(&child["spec"])
-        && always_deletes(spec)
+    let policy = &spec["leaderWorkerTemplate"]["persistentVolumeClaimRetentionPolicy"];
+    let mut children = store.list(Kind::LeaderWorkerSet);
+    let is_removed = children.all(|(_, it)| it["metadata"]["name"] != child["metadata"]["name"]);
+    ((always_deletes(&child["spec"]) && always_deletes(spec))
+        || (is_removed && policy["whenDeleted"] == "Delete"))
         && ready_leaders.count() as i64 >= number(spec, "/replicas")
 }
 

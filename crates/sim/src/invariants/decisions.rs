@@ -231,7 +231,13 @@ fn check_eviction_surge(snapshot: &LwsSnapshot, body: &Value) -> Result<(), Viol
     // The surge group of an Ordinal set stays after the eviction, until the index has returned. The
     // next eviction does not wait for that.
     let limit = match snapshot.lws.spec.group_identity() {
-        GroupIdentity::Ordinal => stored.max(allowed + stored.min(absent_indexes(snapshot))),
+        GroupIdentity::Ordinal => {
+            // After a scale-down, an eviction can take over a group that is already running.
+            let running = snapshot.leader_sts.as_ref().map_or(0, |it| it.replicas);
+            let surplus = i64::from(running - snapshot.lws.spec.replicas());
+            let added = allowed + stored.min(absent_indexes(snapshot));
+            added.max(stored).max(surplus.min(allowed + stored))
+        }
         GroupIdentity::Hash => allowed.max(stored),
     };
     if planned > limit {
@@ -247,7 +253,13 @@ fn check_surge(snapshot: &LwsSnapshot, body: &Value) -> Result<(), Violation> {
     };
     let desired = i64::from(limits.desired_replicas);
     let replicas = number(body, "/spec/replicas");
-    if replicas > desired + i64::from(limits.max_surge).max(eviction_surge(body)) {
+    // A scale-down keeps its highest index while no desired group is ready, if that index is.
+    let is_ready = |index| group_state(snapshot, index, "").is_some_and(|it| it.is_serving());
+    let keeps_last_group =
+        desired > 0 && !(0..desired).any(is_ready) && (desired..replicas).any(is_ready);
+    if replicas > desired + i64::from(limits.max_surge).max(eviction_surge(body))
+        && !keeps_last_group
+    {
         return Invariant::MaxSurge.fail(format!("{replicas} groups, {desired} desired"));
     }
     if replicas < desired {

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use lws_api::extensions::EXTENSIONS;
 
 pub use self::outcome::{HANDOVER_SECONDS, Loss, MissingGroups, Outcome};
-use crate::actors::kubelet::{GpuFault, ImageFault};
+use crate::actors::kubelet::{GpuFault, ImageFault, MISSING_ACCOUNT};
 use crate::mutants::{Mutant, Mutation};
 use crate::scenarios::prelude::*;
 
@@ -150,6 +150,10 @@ pub enum Incident {
     Rollout(&'static str),
     /// The replicas of the first role change. The API lets roles go to 0 only together.
     Scale(i64),
+    /// One edit that does both: a `Scale` and a `Rollout`.
+    ScaledRollout(i64, &'static str),
+    /// The user deletes the leader on the first node that has one.
+    DeletedLeader,
     /// `kubectl lws rollout pause`.
     Pause,
     /// The set gets its policies only now.
@@ -365,7 +369,7 @@ impl Experiment {
         let (mut image, mut time) = (self.first_image, 0);
         for (delay, incident) in &self.events {
             time += delay;
-            if let Incident::Rollout(new) = incident
+            if let Incident::Rollout(new) | Incident::ScaledRollout(_, new) = incident
                 && time <= seconds
             {
                 image = new;
@@ -386,7 +390,7 @@ impl Experiment {
         let (mut replicas, mut time) = (self.replicas.clone(), 0);
         for (delay, incident) in &self.events {
             time += delay;
-            if let Incident::Scale(new) = incident
+            if let Incident::Scale(new) | Incident::ScaledRollout(new, _) = incident
                 && time <= seconds
             {
                 replicas = self.scaled_to(*new);
@@ -534,6 +538,15 @@ impl Experiment {
                     set.replicas = self.scaled_to(replicas);
                     vec![self.update(&set)]
                 }
+                Incident::ScaledRollout(replicas, image) => {
+                    (set.replicas, set.image) = (self.scaled_to(replicas), image);
+                    vec![self.update(&set)]
+                }
+                Incident::DeletedLeader => {
+                    vec![OnNodeOf(nodes_from(0), crate::actors::is_leader, |node| {
+                        DisruptPodOn(node, PodFault::Delete)
+                    })]
+                }
                 Incident::MergePatch(ref patch) => vec![AdmittedPatch(self.key(), patch.clone())],
                 Incident::Pause => {
                     let key = if self.is_disaggregated() {
@@ -564,6 +577,7 @@ impl Experiment {
                 setup.hash_identity = true;
                 setup.max_steps = 1_000_000;
                 setup.checks_ready_leaders = self.is_one_rollout();
+                setup.checks_last_group = self.is_one_rollout() && self.first_image == "v1";
                 setup.load_seconds = self.load_seconds as i64;
                 setup.warm_load_seconds = Some(self.warm_load_seconds as i64);
                 setup.max_unavailable_gate = self.max_unavailable_gate;
@@ -645,6 +659,9 @@ impl Experiment {
         let [leader, mut worker] = [(); 2].map(|()| json!({"spec": self.pod(image)}));
         if image == UNSCHEDULABLE {
             worker["spec"]["nodeSelector"]["pool"] = json!("gpus");
+        }
+        if image == MISSING_ACCOUNT {
+            worker["spec"]["serviceAccountName"] = json!(MISSING_ACCOUNT);
         }
         let (size, (surge, unavailable)) = self.size_and_limits(role);
         LwsSpec::new(set.replicas[role], size)

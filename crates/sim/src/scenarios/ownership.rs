@@ -21,6 +21,12 @@ pub fn scenarios() -> Vec<Scenario> {
             .check(count(Kind::Pod, 6))
             .named("scaling_after_unvalidated_claim_template_change"),
     ];
+    all.push(
+        Case::running(with_claims("Delete", "Delete", "1Gi").limits(1, 0))
+            .then([image("v2"), Settle, scale(0)])
+            .check(count(Kind::PersistentVolumeClaim, 0))
+            .named("claims_of_a_surge_group_go_with_its_index"),
+    );
     for when_deleted in ["Retain", "Delete"] {
         for when_scaled in ["Retain", "Delete"] {
             all.extend(retention(when_deleted, when_scaled));
@@ -158,11 +164,35 @@ fn ds_retention(when_deleted: &str, when_scaled: &str) -> Scenario {
         .named(&format!("ds_claims_{when_deleted}_{when_scaled}").to_lowercase())
 }
 
-fn ds_retention_edits() -> [Scenario; 4] {
+fn ds_retention_edits() -> [Scenario; 7] {
     let updated = || updated_ds(ds_with_claims("Delete", "Retain", 1));
     let claims = |expected| count(Kind::PersistentVolumeClaim, expected);
     let retain = json!({"spec": ds_with_claims("Retain", "Retain", 1)["spec"]});
+    let lws_retain = json!({"spec": with_claims("Retain", "Retain", "1Gi").0});
     [
+        updated()
+            .then([images("v3"), Settle, images("v4")])
+            .check(claims(8))
+            .check(running_pods_keep_their_claims)
+            .named("rollouts_keep_only_the_claims_of_the_previous_revision"),
+        updated()
+            .then([
+                StopAllManagers(60),
+                AdmittedPatch(ds_user::key(), retain.clone()),
+                delete(ds_user::key()),
+            ])
+            .check(claims(8))
+            .check(count(Kind::DisaggregatedSet, 0))
+            .named("deletion_right_after_a_change_to_retain"),
+        Case::running(with_claims("Delete", "Retain", "1Gi"))
+            .then([
+                StopAllManagers(60),
+                AdmittedPatch(demo(), lws_retain),
+                delete(demo()),
+            ])
+            .check(claims(4))
+            .check(count(Kind::LeaderWorkerSet, 0))
+            .named("deletion_of_a_leader_worker_set_right_after_a_change_to_retain"),
         updated()
             .then([images("v1")])
             .check(claims(8))
@@ -233,27 +263,10 @@ fn ds_claims_after_a_rollout() -> Vec<Scenario> {
                 .check(claims(2))
                 .check(running_pods_keep_their_claims),
         ),
-        // The claims of the first revision stay for good, and those of the second one are deleted.
         running(ds_with_claims("Delete", "Retain", 1))
             .then([apply(deleting(1)), Settle, images("v2")])
-            .check(claims(8))
-            .named("ds_claims_that_a_rollout_has_kept_stay"),
-        running(deleting(1))
-            .then([apply(ds_with_claims("Delete", "Retain", 1))])
-            .check(claims(8))
-            .named("ds_claims_are_kept_by_a_change_to_retain"),
-        running(deleting(1))
-            .then([EditDs(DsEdit::Rename(0, "c"))])
-            .check(claims(8))
-            .named("ds_claims_of_a_removed_role_are_kept"),
-        failed_rollout()
-            .then([
-                Delete(ds_user::key(), Cascade::Orphan, None),
-                Wait(120),
-                Stop,
-            ])
-            .check(|world| equal("deletions", deleted_claims(world).count(), 0))
-            .named("ds_claims_survive_an_orphaning_deletion_during_a_rollout"),
+            .check(claims(4))
+            .named("ds_claims_that_a_rollout_has_kept_go_with_the_next"),
     ]
 }
 

@@ -4,7 +4,7 @@
 //! The expected results follow from the fields of a manifest:
 //!
 //! - A rollout stops the model if the `maxUnavailable` of every role covers all its groups. That
-//!   includes a set that is scaled down to one group. All slices update at once.
+//!   includes a set that is scaled down to one group. One of several slices keeps serving.
 //! - On a full pool, a rollout waits if any role has `maxUnavailable: 0`.
 //! - Drains stop the model, unless a `disruptionPolicy` keeps a second group or waits for a surge
 //!   group.
@@ -95,9 +95,9 @@ fn table() -> Vec<Shape> {
         shape("llm-d, the same without roles", set(&[(1, 2, DEFAULT)]), single_groups),
         shape("Upstream, basic vLLM", pair(1), single_groups),
         shape("Upstream, vLLM in two slices", Experiment { slices: 2, ..pair(1) }, [
-            [Down, Down,  Down, Down, Down, Up],
+            [Up,   Up,    Up,   Up,   Down, Up],
             [Up,   Waits, Up,   Up,   Up,   Up],
-            [Down, Down,  Down, Down, Up,   Up],
+            [Up,   Up,    Up,   Up,   Up,   Up],
         ]),
         shape("Upstream, topology-aware vLLM",
               Experiment { placement: Placement::ExclusiveSlice, ..pair(1) }, single_groups),

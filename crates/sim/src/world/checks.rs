@@ -14,7 +14,7 @@ use crate::invariants::{
     Invariant, Violation, WriteContext, check_commit, check_converged, check_deletions,
 };
 use crate::invariants::{
-    capacity, compute_domains, disruption, ds, failure_policy, gang, ready_leaders,
+    capacity, compute_domains, disruption, ds, failure_policy, gang, last_group, ready_leaders,
 };
 use crate::replica::ManagerState;
 
@@ -29,6 +29,9 @@ impl World {
             }
             if commit.key.kind == Kind::Pod || commit.by == "user" {
                 self.quiet_since = self.now;
+            }
+            if self.setup.checks_last_group {
+                last_group::check_commit(&self.store, &commit, context)?;
             }
             if self.setup.checks_ready_leaders {
                 ready_leaders::check_commit(&self.store, &commit, context)?;

@@ -59,6 +59,12 @@ impl World {
         if is_by_manager(commit) && commit.key.kind != Kind::Lease {
             self.history.writes += 1;
         }
+        // A manager whose clock is ahead takes a terminating leader for stuck too early.
+        if self.history.clock_jumped && context.reason == Some(lws_core::plan::Reason::LeaderStuck)
+        {
+            let leader = crate::invariants::objects::controller_uid(&commit.object);
+            self.ds_history.displaced.extend(leader.map(str::to_owned));
+        }
         ds::check_commit(
             &self.store,
             &mut self.ds_history,

@@ -72,6 +72,8 @@ pub struct Setup {
     /// Checks that a rollout keeps enough Ready leaders. This is valid only if no leader becomes
     /// unready meanwhile, `replicas` stays as it is, and no rollout is undone.
     pub checks_ready_leaders: bool,
+    /// Checks that the last serving group stays. This is valid only if no serving group fails.
+    pub checks_last_group: bool,
     /// Runs all controllers, as [`crate::Cluster`] does. Of the other invariants, only
     /// `NoRepeatedDeletion` is checked.
     pub standalone: bool,
@@ -107,6 +109,7 @@ impl Default for Setup {
             racks: false,
             checks_starts: false,
             checks_ready_leaders: false,
+            checks_last_group: false,
             standalone: false,
         }
     }

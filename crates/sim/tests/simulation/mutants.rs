@@ -52,6 +52,7 @@ const DETECTIONS: &[(Mutant, Invariant, &str)] = &[
     (SkipsLastGroup, RolloutCompletes, "ordinal/rollout"),
     (NeverReclaims, GroupsThatFitServe, "reclaims/ordinal_leader_ready"),
     (ReclaimsWithoutChecks, JustifiedPodDeletion, "reclaims/ordinal_capacity_appears_while_the_pod_watch_stalls"),
+    (StopsTheLastGroup, LastGroupKept, "defaults/scale_up_with_a_new_image"),
     (SkipsReclaimBackoff, NoRepeatedDeletion, "reclaims/ordinal_no_rack_fits"),
     (SkipsReclaimBackoff, NoRepeatedDeletion, "reclaims/hash_no_rack_fits"),
     (IgnoresStartOrder, StartLimit, "combined/random"),

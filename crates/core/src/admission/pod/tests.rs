@@ -120,7 +120,7 @@ impl Pod {
             pod: &self.value,
             namespace: "default",
             random: 42,
-            has_disruption_policy: false,
+            needs_readiness_gate: false,
             avoided_nodes: &Default::default(),
         };
         let patch = mutate(&request, &capabilities)?;

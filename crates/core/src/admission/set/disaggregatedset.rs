@@ -99,9 +99,6 @@ pub fn validate(new: &Value, old: Option<&Value>, capabilities: &Capabilities) -
     for view in &roles {
         names::check_length(&name, spec.slices(), view, &mut errors);
         warnings::check_role(&name, view, &mut errors);
-        if let (Some(old), Some(old_view)) = (old, old_role(&view.role.name)) {
-            warnings::check_unready_groups(view, &old_view, old, &mut errors);
-        }
     }
     errors.ratchet(&spec, old_spec.as_ref(), placement::check_key);
     placement::check(&spec, old_spec.as_ref(), &roles, &mut errors);

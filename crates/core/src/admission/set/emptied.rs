@@ -29,7 +29,7 @@ pub struct KeptObjects {
 /// Replaces each `null` in the spec of either kind of set with `{}`, if the `old` spec has a
 /// non-empty object at that path. Returns `None` if nothing is replaced.
 ///
-/// Any other `null` was written in the manifest, and is left for the schema to reject. Replacing it
+/// Any other `null` was written in the manifest, and [is removed](super::spelling). Replacing it
 /// with `{}` could enable a policy.
 pub fn keep_objects(new: &Value, old: &Value) -> Option<KeptObjects> {
     let mut spec = new.get("spec")?.clone();

@@ -17,7 +17,6 @@ pub(super) mod rollout;
 mod scheduling;
 mod subgroups;
 mod templates;
-pub(super) mod unready_groups;
 mod view;
 mod warnings;
 
@@ -39,13 +38,14 @@ use crate::model::json::raw;
 use crate::model::{Capabilities, ErrorList};
 
 /// Annotations that are validated together with the spec.
-const SPEC_ANNOTATIONS: [&str; 7] = [
+const SPEC_ANNOTATIONS: [&str; 8] = [
     annotation::EXCLUSIVE_TOPOLOGY,
     annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY,
     annotation::GROUP_TEMPLATE_NAME,
     annotation::PARENT_COMPOSITE_POD_GROUP,
     annotation::VOLCANO_QUEUE_NAME,
     annotation::VOLCANO_HIGHEST_TIER,
+    annotation::VOLCANO_HIGHEST_TIER_ALLOWED,
     annotation::VOLCANO_TOPOLOGY_MODE,
 ];
 
@@ -100,12 +100,6 @@ pub fn validate(new: &Value, old: Option<&Value>, capabilities: &Capabilities) -
                 raw_spec: raw(new, "/spec"),
             };
             check_spec(&lws, old_lws.as_ref(), capabilities, &mut errors);
-            if let (Some(old), Some(old_lws)) = (old, &old_lws) {
-                let status = raw(old, "/status");
-                for warning in unready_groups::warnings(&lws.spec, &old_lws.spec, status) {
-                    errors.warn(warning);
-                }
-            }
         }
         Err(error) => errors.push(error),
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use lws_api::leaderworkerset::LeaderWorkerTemplate;
-use lws_api::names::annotation::{VOLCANO_HIGHEST_TIER, VOLCANO_QUEUE_NAME, VOLCANO_TOPOLOGY_MODE};
+use lws_api::names::annotation::{VOLCANO_QUEUE_NAME, VOLCANO_TOPOLOGY_MODE};
 
 use crate::admission::formats::is_dns1123_subdomain;
 use crate::gang_scheduling::volcano::annotations::{
@@ -39,13 +39,12 @@ pub(super) fn check(group: &AnnotatedGroup<'_>, errors: &mut ErrorList) {
             let path = group.path(source, VOLCANO_TOPOLOGY_MODE);
             errors.unsupported(path, mode, &TOPOLOGY_MODES);
         }
-        Err(TopologyError::InvalidTier(source, tier)) => {
-            let path = group.path(source, VOLCANO_HIGHEST_TIER);
-            errors.invalid(path, tier, "must be an integer, at least 0");
-        }
-        Err(TopologyError::MissingTier(source)) => {
-            let detail = format!("{VOLCANO_TOPOLOGY_MODE} has no effect without a tier");
-            errors.required(group.path(source, VOLCANO_HIGHEST_TIER), detail);
+        Err(TopologyError::InvalidTier { source, key, value }) => {
+            errors.invalid(
+                group.path(source, key),
+                value,
+                "must be an integer, at least 0",
+            );
         }
     }
 }
@@ -75,13 +74,14 @@ fn pairs(map: &BTreeMap<String, String>) -> impl Iterator<Item = (&str, &str)> {
 mod tests {
     use serde_json::{Value, json};
 
-    use super::{
-        VOLCANO_HIGHEST_TIER as TIER, VOLCANO_QUEUE_NAME as QUEUE, VOLCANO_TOPOLOGY_MODE as MODE,
-    };
     use crate::admission::fixture::summaries;
     use crate::admission::set::{disaggregatedset, lws};
     use crate::model::Kind;
     use crate::testing::{controlled_by, manifest, merged, native, volcano};
+    use lws_api::names::annotation::{
+        VOLCANO_HIGHEST_TIER as TIER, VOLCANO_HIGHEST_TIER_ALLOWED as TIER_ALLOWED,
+        VOLCANO_QUEUE_NAME as QUEUE, VOLCANO_TOPOLOGY_MODE as MODE,
+    };
 
     const WORKER: &str = "spec.leaderWorkerTemplate.workerTemplate.";
 
@@ -118,7 +118,11 @@ mod tests {
             (json!({QUEUE: "Q 1"}), Some((QUEUE, "Invalid value"))),
             (json!({TIER: "-1"}), Some((TIER, "Invalid value"))),
             (json!({TIER: "rack"}), Some((TIER, "Invalid value"))),
-            (json!({MODE: "hard"}), Some((TIER, "Required value"))),
+            (
+                json!({TIER_ALLOWED: "rack"}),
+                Some((TIER_ALLOWED, "Invalid value")),
+            ),
+            (json!({MODE: "Hard"}), None),
             (
                 json!({TIER: "1", MODE: "firm"}),
                 Some((MODE, "Unsupported value")),
@@ -148,7 +152,7 @@ mod tests {
 
     #[test]
     fn an_update_is_denied_only_for_an_error_that_it_adds() {
-        let (none, mode) = (|| json!({}), || json!({MODE: "hard"}));
+        let (none, mode) = (|| json!({}), || json!({MODE: "firm"}));
         let (valid, invalid) = (build_lws(none(), none()), build_lws(mode(), none()));
         let scaled = merged(invalid.clone(), json!({"spec": {"replicas": 2}}));
         assert!(!lws::validate(&invalid, Some(&valid), &volcano()).is_empty());
@@ -172,7 +176,7 @@ mod tests {
 
     #[test]
     fn other_providers_leave_the_annotations_to_volcano() {
-        let (none, mode) = (|| json!({}), || json!({MODE: "hard"}));
+        let (none, mode) = (|| json!({}), || json!({MODE: "firm"}));
         assert!(lws::validate(&build_lws(none(), mode()), None, &native()).is_empty());
         let ds = build_ds(none(), none(), mode());
         assert!(disaggregatedset::validate(&ds, None, &native()).is_empty());

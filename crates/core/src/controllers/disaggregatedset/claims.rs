@@ -5,7 +5,8 @@
 //! DisaggregatedSet the owner of a child's claims. It also labels them, so that this module finds
 //! them after the child is deleted.
 //!
-//! A rollout keeps the claims of an old revision for a rollback, unless both rules are `Delete`.
+//! A rollout keeps the claims of the revision that it replaces for a rollback, unless both rules are
+//! `Delete`. Under `whenDeleted: Delete`, it deletes those that earlier rollouts have kept.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,7 +15,7 @@ use lws_api::names::{annotation, ds_label};
 
 use super::children::{DsChild, DsChildren};
 use crate::cache::Cache;
-use crate::controllers::claim_retention::{RetentionPolicy, is_deleted_with};
+use crate::controllers::claim_retention::{self, RetentionPolicy, is_deleted_with};
 use crate::model::{Ds, Kind, VolumeClaim, state};
 use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::{Intent, OnError, Purpose, Reason, Step};
@@ -26,6 +27,10 @@ pub struct DsClaims {
     retained: Vec<Arc<VolumeClaim>>,
     /// Children that still own a claim, directly or through a StatefulSet.
     owners: BTreeSet<Arc<str>>,
+    /// The claims that the set owns although their role's `whenDeleted` is `Retain`.
+    wrongly_owned: Vec<Arc<VolumeClaim>>,
+    /// The children that have a claim under `whenDeleted: Delete`.
+    with_owned_claims: BTreeSet<Arc<str>>,
     /// For each child's name, the claims to delete once a completed rollout has replaced that
     /// child.
     deleted_after_rollout: BTreeMap<Arc<str>, Vec<Arc<VolumeClaim>>>,
@@ -49,14 +54,40 @@ impl DsClaims {
                 .claims_of(child.lws.key())
                 .any(|claim| is_deleted_with(&child.lws, claim))
         });
+        let retained: Vec<_> = retained.cloned().collect();
+        let is_owned = |claim: &&Arc<VolumeClaim>| claim.meta.is_controlled_by(&ds.meta.uid);
+        let wrongly_owned = cache
+            .disaggregated_claims(ds.key())
+            .filter(is_owned)
+            .filter(|claim| {
+                RetentionPolicy::for_role(ds, claim.meta.label(ds_label::ROLE))
+                    .is_some_and(|it| !it.when_deleted)
+            });
+        let with_owned_claims = children
+            .list
+            .iter()
+            .filter(|child| cache.claims_of(child.lws.key()).any(|it| is_owned(&it)));
+        let deletable = |child| {
+            let mut claims = deletable_claims(ds, child, cache);
+            if !cache.capabilities().disabled.claim_deletion {
+                let kept = kept_earlier(ds, child, &retained);
+                claims.extend(
+                    kept.filter(|it| state::is_deleted_when_replaced(&it.meta, &ds.meta))
+                        .cloned(),
+                );
+            }
+            claims
+        };
         Self {
-            retained: retained.cloned().collect(),
+            wrongly_owned: wrongly_owned.cloned().collect(),
+            with_owned_claims: with_owned_claims.map(|it| it.name().clone()).collect(),
             owners: owners.map(|child| child.name().clone()).collect(),
             deleted_after_rollout: children
                 .list
                 .iter()
-                .map(|child| (child.name().clone(), deletable_claims(ds, child, cache)))
+                .map(|child| (child.name().clone(), deletable(child)))
                 .collect(),
+            retained,
         }
     }
 
@@ -64,6 +95,27 @@ impl DsClaims {
     pub(super) fn deleted_after_rollout(&self, child: &DsChild) -> &[Arc<VolumeClaim>] {
         let claims = self.deleted_after_rollout.get(child.name());
         claims.map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns whether the retired `child` stays until its rollout has finished. Only then are claims
+    /// deleted, and the child tells its own from those of earlier revisions.
+    pub(super) fn await_rollout(&self, child: &DsChild) -> bool {
+        self.with_owned_claims.contains(child.name())
+            || !self.deleted_after_rollout(child).is_empty()
+    }
+
+    /// Counts the claims of the earlier revisions of `child` that no rollout deletes, because they
+    /// lack the annotation `delete-when-replaced`.
+    pub(super) fn count_left(&self, ds: &Ds, child: &DsChild) -> usize {
+        let kept = kept_earlier(ds, child, &self.retained);
+        kept.filter(|it| !state::is_deleted_when_replaced(&it.meta, &ds.meta))
+            .count()
+    }
+
+    /// Returns the writes that lead to the removal of the finalizer that protects retained claims.
+    pub(super) fn finalize(&self, ds: &Ds) -> Vec<Step> {
+        let claims = self.wrongly_owned.iter().map(Arc::as_ref);
+        claim_retention::finalize(Kind::DisaggregatedSet, &ds.meta, claims)
     }
 
     /// Returns whether deleting `child` would make the garbage collector delete a claim. That can
@@ -100,6 +152,23 @@ fn deletable_claims(ds: &Ds, child: &DsChild, cache: &Cache) -> Vec<Arc<VolumeCl
             && !claim.meta.is_terminating()
     });
     claims.cloned().collect()
+}
+
+/// Returns the claims that earlier rollouts have kept in the role and slice of `child`, if the role
+/// has `whenDeleted: Delete`.
+// Test: `rollouts_keep_only_the_claims_of_the_previous_revision`.
+fn kept_earlier<'a>(
+    ds: &'a Ds,
+    child: &'a DsChild,
+    retained: &'a [Arc<VolumeClaim>],
+) -> impl Iterator<Item = &'a Arc<VolumeClaim>> {
+    let deletes = RetentionPolicy::for_role(ds, child.role()).is_some_and(|it| it.when_deleted);
+    retained.iter().filter(move |claim| {
+        deletes
+            && claim.meta.is_controlled_by(&ds.meta.uid)
+            && claim.meta.label(ds_label::ROLE) == child.role()
+            && claim.meta.label(ds_label::SLICE).parse() == Ok(child.slice)
+    })
 }
 
 /// A change to a PersistentVolumeClaim whose LeaderWorkerSet no longer exists.
@@ -153,10 +222,9 @@ impl RetainedClaimWrite<'_> {
                     cause,
                 )
             }
-            Self::RemoveOwner(claim) => patch(
-                claim,
-                MetadataPatch::OwnerReferences(claim.other_owners.unpack()),
-            ),
+            Self::RemoveOwner(claim) => {
+                claim_retention::remove_owner(claim).purpose(Purpose::DsUpdate)
+            }
             Self::KeepWhenScaled(claim) => patch(
                 claim,
                 MetadataPatch::annotation(annotation::DELETE_WHEN_SCALED, None),

@@ -239,3 +239,15 @@ pub(super) fn children_ignored(ds: &Ds, names: &[std::sync::Arc<str>]) -> Event 
     );
     Event::warning(ds, "LegacyChildIgnored", Action::Ignore, message)
 }
+
+/// Reports the claims of earlier revisions that no rollout deletes.
+pub(super) fn claims_kept(ds: &Ds, child: &DsChild, claims: usize) -> Event {
+    let note = format!(
+        "Role {} keeps {claims} PersistentVolumeClaim(s) of earlier revisions in slice {}, because \
+         they lack the annotation {}. Delete those that you no longer need",
+        child.role(),
+        child.slice,
+        lws_api::names::annotation::DELETE_WHEN_REPLACED
+    );
+    Event::warning(ds, "ClaimsKept", Action::Ignore, note)
+}

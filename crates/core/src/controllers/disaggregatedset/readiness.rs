@@ -18,7 +18,7 @@ use super::planner::LeaderOnlyReadyGroups;
 use crate::cache::Cache;
 use crate::model::numbers::{count, unsigned};
 use crate::model::{Health, IgnoredContainers, Lws, Placement, Pod};
-use crate::policies::capacity::{Pool, Shortages, UnscheduledRole, cannot_serve};
+use crate::policies::capacity::{CapacityDemand, Pool, Shortages, UnscheduledRole, cannot_serve};
 
 /// The groups of one child LeaderWorkerSet, as read from its cached pods.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -42,9 +42,8 @@ pub struct Observation {
     /// The nodes that the child's pods can use. Computed only while some child of the set lacks
     /// capacity or is queued.
     pub pool: Pool,
-    /// The nodes that the child's pods run on. Computed only while some child of the set lacks
-    /// capacity or is queued.
-    pub nodes: Vec<Box<str>>,
+    /// The nodes and quota that the child's pending groups could use.
+    pub demand: CapacityDemand,
     /// Whether the child has never been available and all its groups [cannot serve](cannot_serve),
     /// for example because an image is missing. A rollout may scale such an old child down, so one
     /// failed image pull must not set this for a child that has served.
@@ -180,9 +179,10 @@ pub fn observe(child: &Lws, cache: &Cache) -> Result<Observation, String> {
     let is_observed = !child.meta.is_terminating()
         && child.status.observed_generation >= child.meta.generation
         && workload.has_observed_replicas(replicas);
+    let shortages = Shortages::observe(child, cache);
     let mut observation = Observation {
         is_observed,
-        unschedulable_since: Shortages::observe(child, cache).since(),
+        unschedulable_since: shortages.since(),
         is_unscheduled_role: UnscheduledRole::of(child, cache).is_some(),
         cannot_serve: !child.was_role_ever_available()
             && !groups.is_empty()
@@ -199,8 +199,11 @@ pub fn observe(child: &Lws, cache: &Cache) -> Result<Observation, String> {
     };
     if is_scarce {
         observation.pool = Pool::of(child, cache);
-        let pods = cache.pods_of(child.key());
-        observation.nodes = pods.map(|pod| pod.node.clone()).collect();
+        let (waiting, template) = (
+            Vec::from_iter(&shortages.groups),
+            &child.spec.leader_worker_template,
+        );
+        observation.demand = CapacityDemand::new(&waiting, template, child, cache);
     }
     observation.is_stale = observation.ready() < min_ready_from_status(child);
     Ok(observation)

@@ -17,6 +17,17 @@ const IN_PROGRESS_REQUEUE: Duration = Duration::from_secs(1);
 
 /// Plans the writes of one reconcile, except those of the status.
 pub fn plan(snapshot: &DsSnapshot, now: Timestamp) -> DsPlan {
+    // This takes a reconcile of its own, because the later writes would conflict with it.
+    let steps = snapshot.claims.finalize(&snapshot.ds);
+    if !steps.is_empty() {
+        return DsPlan {
+            plan: Plan {
+                steps,
+                ..Plan::default()
+            },
+            ..DsPlan::default()
+        };
+    }
     match verdict::assess(snapshot, now) {
         DsVerdict::Terminating => DsPlan::default(),
         DsVerdict::AdoptOrphans(orphans) => {
@@ -62,6 +73,7 @@ fn reconcile(snapshot: &DsSnapshot, decisions: &DsDecisions<'_>, now: Timestamp)
     writes.release_services();
     // Write the ControllerRevisions last, because no group depends on them.
     writes.record_history();
+    writes.retry_dry_runs(&decisions.slices, &decisions.templates);
 
     DsPlan {
         blocked: decisions.blocked_slices(),

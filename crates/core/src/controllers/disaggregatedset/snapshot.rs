@@ -222,6 +222,7 @@ fn children_to_observe<'a>(ds: &Ds, children: &'a DsChildren) -> Vec<&'a DsChild
             .iter()
             .any(|child| child.lws.has_surge_eviction())
         || ds.spec.max_concurrent_slice_updates.is_some()
+        || ds.status.dry_run_failure.is_some()
         || progress.is_some_and(|progress| progress.last_progress_time.is_some())
     {
         return children.list.iter().collect();
@@ -232,6 +233,14 @@ fn children_to_observe<'a>(ds: &Ds, children: &'a DsChildren) -> Vec<&'a DsChild
             .entry(child.slice)
             .or_default()
             .insert(child.revision());
+    }
+    // The last serving slice waits for the others, so a rollout needs the pods of all slices. It
+    // may not have created a child yet, so a changed spec counts too.
+    let is_changing = ds.status.observed_generation != ds.meta.generation
+        || !ds.status.waiting_slices.is_empty()
+        || revisions.values().flatten().collect::<BTreeSet<_>>().len() > 1;
+    if ds.spec.slices() > 1 && is_changing {
+        return children.list.iter().collect();
     }
     let has_sub_roles = |name: &str| {
         let role = ds.spec.roles.iter().find(|role| role.name == name);

@@ -316,6 +316,10 @@ pub(super) fn exceeded_deadline<'a>(
         if !group.starts_alone() && !group.is_complete() {
             return None;
         }
+        // Test: `policies_leave_a_set_alone_whose_workers_never_pass_their_probe`.
+        if group.lws.status.serves_with_unready_workers && group.leader.ready {
+            return None;
+        }
         let seconds = policy.startup_deadline_seconds?;
         let since = GroupView::starting_since(&Vec::from_iter(group.members()), &ignored)?;
         (FailureKind::StartupDeadline, seconds, since, since)

@@ -73,7 +73,7 @@ impl<'a> LwsContext<'a> {
             lws,
             kind,
             workload,
-            limits,
+            limits: snapshot.last_group.adjust(limits, &revision.key),
             revision,
             defers_template,
             is_paused: state::is_lws_paused(&lws.meta),

@@ -23,6 +23,8 @@ pub struct RolloutLimits {
     pub unavailable_percent: Option<u32>,
     /// `maxSurge`, rounded up and capped at the desired replicas.
     pub max_surge: u32,
+    /// The lowest [floor](Self::floor): 1 while the last serving group must stay, and otherwise 0.
+    pub min_serving: u32,
 }
 
 /// An invalid `maxUnavailable` or `maxSurge`.
@@ -62,6 +64,7 @@ impl RolloutLimits {
                 percent => IntOrPercent::resolve(percent, 100, Round::Down),
             },
             max_surge,
+            min_serving: 0,
         })
     }
 
@@ -78,10 +81,8 @@ impl RolloutLimits {
                 u32::try_from(u64::from(percent) * u64::from(groups) / 100).unwrap_or(u32::MAX)
             });
         // Without surge, progress requires at least one unavailable group.
-        if unavailable == 0 && self.max_surge == 0 {
-            return groups.saturating_sub(1);
-        }
-        groups.saturating_sub(unavailable)
+        let unavailable = unavailable.max(u32::from(self.max_surge == 0));
+        groups.saturating_sub(unavailable).max(self.min_serving)
     }
 
     /// Raises `baseline`, the recorded group count before a rollout, to the number of `ready`

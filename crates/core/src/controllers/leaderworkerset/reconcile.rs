@@ -33,6 +33,14 @@ use crate::status::progress::time_left;
 /// Returns the writes that move a LeaderWorkerSet one step towards its spec.
 pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
     let lws = &*snapshot.lws;
+    // This takes a reconcile of its own, because the later writes would conflict with it.
+    let steps = ownership::claims::finalize(snapshot);
+    if !steps.is_empty() {
+        return LwsPlan::without_status(Plan {
+            steps,
+            ..Plan::default()
+        });
+    }
     // Leave the pods of a deleted LWS to the garbage collector. If its DisaggregatedSet deleted it
     // and another program's finalizer blocks collection, delete the leader workload here, so that
     // the old groups stop.

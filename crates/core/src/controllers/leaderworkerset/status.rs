@@ -218,6 +218,7 @@ fn desired_status(
     let mut update = build_status(lws, summary, is_observed, now);
     update.status.ever_available_revisions =
         ever_available_revisions::list(snapshot, &status_input.revision_key, now);
+    update.status.serves_with_unready_workers = snapshot.serves_with_unready_workers;
     update.status.recent_failures =
         recent_failures::merge(&update.status.recent_failures, &snapshot.failures);
     update.status.failing_revisions = snapshot.starts.failing_revisions(

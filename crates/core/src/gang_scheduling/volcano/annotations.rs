@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use lws_api::leaderworkerset::LeaderWorkerTemplate;
 use lws_api::names::annotation::{
-    VOLCANO_HIGHEST_TIER, VOLCANO_PREFIX, VOLCANO_QUEUE_NAME, VOLCANO_TOPOLOGY_MODE,
+    VOLCANO_HIGHEST_TIER, VOLCANO_HIGHEST_TIER_ALLOWED, VOLCANO_PREFIX, VOLCANO_QUEUE_NAME,
+    VOLCANO_TOPOLOGY_MODE,
 };
 use lws_api::template::PodTemplate;
 use serde::Serialize;
@@ -21,7 +22,7 @@ const DEFAULT_TOPOLOGY_MODE: &str = "hard";
 pub(crate) struct VolcanoAnnotations(BTreeMap<String, (AnnotationSource, String)>);
 
 /// A place for Volcano annotations, in order of decreasing precedence.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum AnnotationSource {
     /// The LeaderWorkerSet, or the role that it is created from.
     Lws,
@@ -33,8 +34,8 @@ pub(crate) enum AnnotationSource {
 /// `spec.networkTopology` of a PodGroup.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct NetworkTopology<'a> {
-    mode: &'a str,
+pub(crate) struct NetworkTopology {
+    mode: &'static str,
     highest_tier_allowed: u32,
 }
 
@@ -42,10 +43,11 @@ pub(crate) struct NetworkTopology<'a> {
 #[derive(Debug)]
 pub(crate) enum TopologyError<'a> {
     UnknownMode(AnnotationSource, &'a str),
-    InvalidTier(AnnotationSource, &'a str),
-    /// The topology mode is set at the given source, but the required highest tier is not set
-    /// anywhere.
-    MissingTier(AnnotationSource),
+    InvalidTier {
+        source: AnnotationSource,
+        key: &'static str,
+        value: &'a str,
+    },
 }
 
 impl VolcanoAnnotations {
@@ -76,27 +78,30 @@ impl VolcanoAnnotations {
         self.get(VOLCANO_QUEUE_NAME)
     }
 
-    /// Returns the network topology, or `None` if none is requested.
-    pub fn network_topology(&self) -> Result<Option<NetworkTopology<'_>>, TopologyError<'_>> {
-        let mode = self.get(VOLCANO_TOPOLOGY_MODE);
-        if let Some((source, mode)) = mode
-            && !TOPOLOGY_MODES.contains(&mode)
-        {
-            return Err(TopologyError::UnknownMode(source, mode));
-        }
-        let Some((source, tier)) = self.get(VOLCANO_HIGHEST_TIER) else {
-            return match mode {
-                Some((source, _)) => Err(TopologyError::MissingTier(source)),
-                None => Ok(None),
-            };
-        };
-        let Ok(highest_tier_allowed) = tier.parse() else {
-            return Err(TopologyError::InvalidTier(source, tier));
-        };
-        Ok(Some(NetworkTopology {
-            mode: mode.map_or(DEFAULT_TOPOLOGY_MODE, |(_, mode)| mode),
-            highest_tier_allowed,
-        }))
+    /// Returns the network topology, or `None` without a tier. Volcano 1.13 would assume tier 1, in which
+    /// a group may not fit.
+    pub fn network_topology(&self) -> Result<Option<NetworkTopology>, TopologyError<'_>> {
+        let mode = self.get(VOLCANO_TOPOLOGY_MODE).map(|(source, value)| {
+            let mut known = TOPOLOGY_MODES.into_iter();
+            let mode = known.find(|it| it.eq_ignore_ascii_case(value));
+            mode.ok_or(TopologyError::UnknownMode(source, value))
+        });
+        let tier = [VOLCANO_HIGHEST_TIER, VOLCANO_HIGHEST_TIER_ALLOWED]
+            .into_iter()
+            .filter_map(|key| Some((key, self.get(key)?)))
+            .min_by_key(|(_, (source, _))| *source)
+            .map(|(key, (source, value))| {
+                value
+                    .parse()
+                    .or(Err(TopologyError::InvalidTier { source, key, value }))
+            });
+        let mode = mode.transpose()?.unwrap_or(DEFAULT_TOPOLOGY_MODE);
+        Ok(tier
+            .transpose()?
+            .map(|highest_tier_allowed| NetworkTopology {
+                mode,
+                highest_tier_allowed,
+            }))
     }
 
     /// Iterates over the annotations that are copied to the PodGroup.

@@ -66,7 +66,7 @@ struct PodGroupSpec<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     priority_class_name: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    network_topology: Option<NetworkTopology<'a>>,
+    network_topology: Option<NetworkTopology>,
 }
 
 /// Builds the PodGroup.

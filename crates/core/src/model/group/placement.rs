@@ -70,6 +70,8 @@ impl Members {
     pub fn placement(&self, lws: &Lws) -> Placement {
         let view = GroupView::of_leader(&self.leader);
         let lacks_pods = self.lacks_pods();
+        // Since Kubernetes 1.35, the scheduler also nominates a node while it prepares to bind a pod.
+        let is_preempting = |pod: &Pod| !pod.nominated_node.is_empty() && pod.scheduling_failed;
         if !view.is_active() || self.leader.is_exhausted() {
             Placement::Ended
         } else if self.leader.is_gated() {
@@ -83,7 +85,7 @@ impl Members {
             Placement::AwaitingLeader
         } else if self.pods().any(Pod::has_foreign_gate) || self.waits_for_volcano(lws) {
             Placement::Queued
-        } else if self.pods().any(|pod| !pod.nominated_node.is_empty()) {
+        } else if self.pods().any(is_preempting) {
             Placement::Preempting
         } else if lws.exceeds_quota() && (lacks_pods || self.pods().any(Pod::lacks_claim)) {
             Placement::OverQuota

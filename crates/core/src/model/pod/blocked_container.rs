@@ -4,6 +4,10 @@ use crate::model::wire;
 
 /// The kubelet's messages are truncated to this many characters, to bound the cache's memory.
 const MAX_CHARS: usize = 256;
+/// The kubelet's reasons for a failed pull whose name does not contain "Image".
+const IMAGE_ERRORS: [&str; 2] = ["RegistryUnavailable", "SignatureValidationFailed"];
+/// The reason with which the kubelet stops a container for another container's restart rule.
+const RESTARTING_ALL_CONTAINERS: &str = "RestartingAllContainers";
 
 /// Why a container does not run. The value stays the same across retries, although the kubelet
 /// alternates between reasons such as `ErrImagePull` and `ImagePullBackOff`.
@@ -48,7 +52,9 @@ impl BlockedContainer {
             message: shortened(message),
         };
         let state = container.state.as_ref()?;
-        let mut exit = state.terminated.as_ref().filter(|it| it.exit_code != 0);
+        let mut exit = state.terminated.as_ref().filter(|it| {
+            it.exit_code != 0 && it.reason.as_deref() != Some(RESTARTING_ALL_CONTAINERS)
+        });
         if let Some(waiting) = &state.waiting {
             let (reason, message) = (waiting.reason.as_deref()?, waiting.message.as_deref());
             // `CrashLoopBackOff` does not say why the container exited, so read its last
@@ -60,13 +66,16 @@ impl BlockedContainer {
                     .and_then(|it| it.terminated.as_ref());
             }
             let fault = match reason {
-                "" | "ContainerCreating" | "PodInitializing" => return None,
                 "CrashLoopBackOff" => ContainerFault::Crash(None),
                 "CreateContainerConfigError" => ContainerFault::Config(shortened(message)),
-                _ if reason.contains("Image") || reason == "RegistryUnavailable" => {
+                _ if reason.contains("Image") || IMAGE_ERRORS.contains(&reason) => {
                     ContainerFault::Image(shortened(container.image.as_deref()))
                 }
-                _ => ContainerFault::Start,
+                _ if reason.ends_with("Error") => ContainerFault::Start,
+                // Kubernetes adds reasons that are no errors, so an unknown one must not count as a
+                // fault.
+                // Test: `only_an_error_of_the_kubelet_blocks_a_container`.
+                _ => return None,
             };
             if exit.is_none() {
                 return Some(blocked(fault, Some(reason), message));
@@ -89,4 +98,33 @@ impl BlockedContainer {
 
 fn shortened(text: Option<&str>) -> Box<str> {
     text.unwrap_or_default().chars().take(MAX_CHARS).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_an_error_of_the_kubelet_blocks_a_container() {
+        let image = Some(ContainerFault::Image("i".into()));
+        for (state, reason, expected) in [
+            ("waiting", "RestartingAllContainers", None),
+            ("terminated", "RestartingAllContainers", None),
+            ("waiting", "ReasonOfALaterVersion", None),
+            ("waiting", "PostStartHookError", Some(ContainerFault::Start)),
+            ("waiting", "SignatureValidationFailed", image),
+            (
+                "terminated",
+                "Error",
+                Some(ContainerFault::Crash(Some(137))),
+            ),
+        ] {
+            let state = json!({state: {"reason": reason, "exitCode": 137}});
+            let status = json!({"name": "c", "image": "i", "restartCount": 1, "state": state});
+            let blocked = BlockedContainer::of(&serde_json::from_value(status).unwrap());
+            assert_eq!(blocked.map(|it| it.fault), expected, "{state}");
+        }
+    }
 }

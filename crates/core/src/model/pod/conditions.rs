@@ -21,7 +21,13 @@ pub const EVICTED: &str = "EvictionByEvictionAPI";
 /// Returns whether `reason` means a *voluntary* disruption: an eviction or preemption by Kubernetes
 /// or Kueue, which the pod did not cause.
 pub(crate) fn is_voluntary_disruption(reason: &str) -> bool {
-    [EVICTED, "PreemptionByScheduler"].contains(&reason)
+    [
+        EVICTED,
+        "PreemptionByScheduler",
+        "NotAdmitted",
+        "NoMatchingWorkload",
+    ]
+    .contains(&reason)
         || (reason.starts_with("Workload") && reason != KUEUE_TIMEOUT)
 }
 
@@ -127,4 +133,17 @@ impl PodConditions {
 
 fn timestamp(seconds: Option<NonZeroU32>) -> Option<Timestamp> {
     Timestamp::from_second(seconds?.get().into()).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_stop_by_kueue_but_its_timeout_is_voluntary() {
+        for reason in ["NotAdmitted", "NoMatchingWorkload", "WorkloadDeleted"] {
+            assert!(is_voluntary_disruption(reason), "{reason}");
+        }
+        assert!(!is_voluntary_disruption(KUEUE_TIMEOUT));
+    }
 }

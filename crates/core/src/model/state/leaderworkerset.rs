@@ -126,6 +126,17 @@ pub fn encode_deleted_when_scaled(set: &Meta) -> Annotation {
     (annotation::DELETE_WHEN_SCALED, set.uid.to_string())
 }
 
+/// Returns whether a later rollout of the DisaggregatedSet `set` may delete a volume claim of an
+/// earlier revision. A claim that the set adopted without this annotation stays.
+pub fn is_deleted_when_replaced(claim: &Meta, set: &Meta) -> bool {
+    claim.annotation(annotation::DELETE_WHEN_REPLACED) == set.uid.as_str()
+}
+
+/// Encodes the annotation that lets later rollouts of `set` delete a volume claim.
+pub fn encode_deleted_when_replaced(set: &Meta) -> Annotation {
+    (annotation::DELETE_WHEN_REPLACED, set.uid.to_string())
+}
+
 /// Returns whether lws has copied the labels of a volume claim template to this claim. As in a
 /// StatefulSet, the labels are copied only once, so users can change them afterwards.
 pub fn is_template_labeled(claim: &Meta) -> bool {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use lws_api::names::ds_label;
 use lws_api::template::PodTemplate;
 use serde_json::Value;
 
@@ -68,7 +69,12 @@ impl Pool {
     /// Returns the nodes that could run the pods of `template`, a leader or worker template from
     /// any revision of `lws`.
     pub fn of_template(template: &PodTemplate, lws: &Lws, cache: &Cache) -> Self {
-        let pods = cache.pods_of(lws.key());
+        // The new revision of a role may have no bound pod yet, so include the old ones.
+        let role = lws.meta.label(ds_label::ROLE);
+        let sets = cache
+            .peers_of(lws)
+            .filter(|it| it.meta.label(ds_label::ROLE) == role);
+        let pods = sets.flat_map(|it| cache.pods_of(it.key()));
         let used = Vec::from_iter(pods.filter_map(|pod| cache.node(&pod.node).map(Arc::as_ref)));
         Self::new(template, &used, cache)
     }

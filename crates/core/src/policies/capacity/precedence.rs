@@ -138,11 +138,6 @@ impl NonServingGroup {
             .filter(move |leader| cache.is_member(lws, leader))
             .filter_map(move |leader| Self::of(leader, lws, cache))
     }
-
-    /// Returns whether the group occupies any of the `wanted` nodes or quota.
-    pub fn occupies(&self, wanted: &CapacityDemand) -> bool {
-        wanted.quota || self.members.pods().any(|pod| wanted.has_node_of(pod))
-    }
 }
 
 /// The nodes and quota that pending groups with the same template are waiting for.
@@ -154,6 +149,8 @@ pub struct CapacityDemand {
     /// that quota.
     // Test: `every_non_serving_group_occupies_capacity_while_a_quota_is_exceeded`.
     quota: bool,
+    /// Whether pods wait for nodes, but the manager does not watch Nodes and so cannot tell which.
+    pub is_unknown: bool,
 }
 
 impl CapacityDemand {
@@ -165,12 +162,14 @@ impl CapacityDemand {
         lws: &Lws,
         cache: &Cache,
     ) -> Self {
-        // Skip a group whose volume keeps it off the nodes with free capacity. Freeing another node
-        // would not help that group.
+        // Skip a group whose volume keeps it off the nodes with free capacity, or that fits on no
+        // node even if it is empty. Freeing a node would not help that group.
         // Test: `pod_that_its_volume_holds_back_demands_no_capacity`.
         let unschedulable = shortages
             .iter()
-            .filter(|shortage| !shortage.lacks(Lack::Volumes))
+            .filter(|shortage| {
+                !shortage.lacks(Lack::Volumes) && !shortage.lacks(Lack::SuitableNode)
+            })
             .flat_map(|shortage| shortage.members.pods())
             .filter(|pod| pod.is_unschedulable());
         let (leaders, workers): (Vec<_>, Vec<_>) = unschedulable.partition(|pod| pod.is_leader());
@@ -182,9 +181,23 @@ impl CapacityDemand {
             pools.push(Pool::of_template(&template.worker_template, lws, cache));
         }
         Self {
+            is_unknown: !pools.is_empty() && cache.all_nodes().next().is_none(),
             pools,
             quota: lws.exceeds_quota(),
         }
+    }
+
+    #[cfg(test)]
+    pub(crate) fn for_pool(pool: Pool) -> Self {
+        Self {
+            pools: vec![pool],
+            ..Self::default()
+        }
+    }
+
+    /// Returns whether `group` occupies nodes or quota that the pending groups could use.
+    pub fn could_use(&self, group: &Members) -> bool {
+        self.quota || group.pods().any(|pod| self.has_node_of(pod))
     }
 
     /// Returns whether `pod` is on a node that the pending groups could use.

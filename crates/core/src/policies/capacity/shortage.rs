@@ -8,14 +8,15 @@ use crate::model::{Lws, Members, Placement, Pod, state};
 /// A reason why a group lacks capacity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lack {
-    /// The scheduler has found no node for a pod. `Volumes` and `Topology` can apply in addition.
+    /// The scheduler has found no node for a pod. The next three can apply in addition.
     Nodes,
     /// A pod's volume rules out a node that has free capacity, or rules out all nodes.
     Volumes,
     /// A node has free capacity, but pod affinity, anti-affinity, topology spread or a shared
-    /// ResourceClaim rules it out. (kube-scheduler reports these reasons only for nodes where the
-    /// pod's requests fit.)
+    /// ResourceClaim rules it out.
     Topology,
+    /// No node could run a pod even if it were empty.
+    SuitableNode,
     /// A ResourceQuota rejects a worker, or may be rejecting a pod's ResourceClaim.
     Quota,
 }
@@ -46,11 +47,14 @@ impl Shortage {
         if unschedulable().next().is_some() {
             lacks.push(Lack::Nodes);
         }
-        if reports().any(|report| report.mentions_volume) {
+        if reports().any(|report| report.is_held_by_volume) {
             lacks.push(Lack::Volumes);
         }
-        if reports().any(|report| report.mentions_other_pods) {
+        if reports().any(|report| report.is_held_by_other_pods) {
             lacks.push(Lack::Topology);
+        }
+        if reports().any(|report| report.fits_no_empty_node) {
+            lacks.push(Lack::SuitableNode);
         }
         let over_quota_since = over_quota_since(members, lws, cache);
         if over_quota_since.is_some() {
@@ -171,7 +175,13 @@ impl UnscheduledRole {
         let mut lacks_capacity = role.exceeds_quota();
         let mut is_queued = false;
         for leader in cache.leaders_of(role.key()) {
-            match cache.members(leader).placement(role) {
+            let group = cache.members(leader);
+            match group.placement(role) {
+                // A pod with a nominated node only waits for other pods to exit, or to be bound.
+                Placement::Preempting
+                    if group
+                        .pods()
+                        .all(|it| it.is_bound() || !it.nominated_node.is_empty()) => {}
                 Placement::Placed | Placement::AwaitingLeader => return None,
                 Placement::Queued => is_queued = true,
                 Placement::Preempting | Placement::OverQuota | Placement::Unschedulable => {

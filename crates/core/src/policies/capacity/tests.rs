@@ -249,7 +249,7 @@ fn every_non_serving_group_occupies_capacity_while_a_quota_is_exceeded() {
         let cache = with_worker(&lws, worker("demo", 0, 1).on_node("b").unready());
         let group = NonServingGroup::all(&lws, &cache).next().unwrap();
         let capacity = CapacityDemand::new(&[], &lws.spec.leader_worker_template, &lws, &cache);
-        assert_eq!(group.occupies(&capacity), expected, "{exceeded}");
+        assert_eq!(capacity.could_use(&group.members), expected, "{exceeded}");
     }
 }
 

@@ -174,6 +174,9 @@ pub enum EvictionDecision {
 /// 2. While the leader or the worker terminates, the retries [wait](EvictionDecision::Wait).
 /// 3. The group is recreated under the same names. A retry that arrives now was meant for the
 ///    previous `llm-0-1` ([`EvictionDecision::Replaced`]).
+///
+/// `kubectl drain` sends no UID. So on a slow API server, an eviction that was already allowed can
+/// still delete the replacement of the same name. That group then starts once more.
 pub fn decide(request: &EvictionRequest, cache: &Cache, now: Timestamp) -> EvictionDecision {
     let Some(pod) = cache.pod(&request.pod) else {
         return if has_member_name(&request.pod, cache) {

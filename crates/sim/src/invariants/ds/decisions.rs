@@ -57,12 +57,16 @@ pub fn check_decision(
     Ok(())
 }
 
-/// A DisaggregatedSet that is being deleted causes no writes.
+/// A DisaggregatedSet that is being deleted causes no writes, except to keep its claims.
 fn nothing_is_written_while_terminating(
     snapshot: &DsSnapshot,
     steps: &[Step],
 ) -> Result<(), Violation> {
-    if snapshot.ds.meta.is_terminating() && !steps.is_empty() {
+    if snapshot.ds.meta.is_terminating()
+        && steps
+            .iter()
+            .any(|it| it.reason != lws_core::plan::Reason::ClaimDiffers)
+    {
         return Invariant::NoCreateWhileTerminating
             .fail("the plan writes for a terminating DisaggregatedSet");
     }

@@ -98,8 +98,14 @@ pub fn is_paused(snapshot: &DsSnapshot) -> bool {
     snapshot.ds.meta.annotation(ds_annotation::PAUSED) == "true"
 }
 
-/// Returns whether a pause, a surge eviction, a limit on slices or a running deadline can stop a
-/// rollout.
+/// Returns whether some slice has only old children, as the last serving slice has while it waits.
+fn children_await_their_update(snapshot: &DsSnapshot) -> bool {
+    let children = || snapshot.children.list.iter();
+    children().any(|one| children().all(|it| it.slice != one.slice || is_old(snapshot, it)))
+}
+
+/// Returns whether a pause, a surge eviction, a limit on slices, a failed dry run or a running
+/// deadline can stop a rollout.
 pub fn may_stop(snapshot: &DsSnapshot) -> bool {
     let progress = snapshot.ds.status.rollout_progress.as_ref();
     let mut children = snapshot.children.list.iter();
@@ -107,6 +113,8 @@ pub fn may_stop(snapshot: &DsSnapshot) -> bool {
     is_paused(snapshot)
         || (!snapshot.surge_evictions.is_empty() && !has_begun)
         || snapshot.ds.spec.max_concurrent_slice_updates.is_some()
+        || (snapshot.ds.spec.slices() > 1 && children_await_their_update(snapshot))
+        || snapshot.ds.status.dry_run_failure.is_some()
         || progress.is_some_and(|progress| progress.last_progress_time.is_some())
 }
 

@@ -12,7 +12,7 @@ fn admit(pod: &Value, support: DomainSupport, random: u128) -> Value {
         pod,
         namespace: "default",
         random,
-        has_disruption_policy: false,
+        needs_readiness_gate: false,
         avoided_nodes: &Default::default(),
     };
     let mut admitted = pod.clone();

@@ -95,7 +95,7 @@ fn mutation_is_idempotent() {
         pod: &once.value,
         namespace: "default",
         random: 1,
-        has_disruption_policy: false,
+        needs_readiness_gate: false,
         avoided_nodes: &Default::default(),
     };
     assert_eq!(

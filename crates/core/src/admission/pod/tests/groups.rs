@@ -31,7 +31,7 @@ fn unrelated_pod_is_unchanged() {
         pod: &pod,
         namespace: "default",
         random: 0,
-        has_disruption_policy: false,
+        needs_readiness_gate: false,
         avoided_nodes: &Default::default(),
     };
     assert_eq!(mutate(&request, &Capabilities::default()), Ok(None));
@@ -245,7 +245,7 @@ fn disruption_policy_adds_the_readiness_gate_once_to_a_leader_with_workers() {
                 pod: &pod,
                 namespace: "default",
                 random: 1,
-                has_disruption_policy: crate::admission::pod::led_lws(&pod, "default").is_some(),
+                needs_readiness_gate: crate::admission::pod::led_lws(&pod, "default").is_some(),
                 avoided_nodes: &Default::default(),
             };
             if let Some(patch) = mutate(&request, &Capabilities::default()).unwrap() {

@@ -26,7 +26,7 @@ fn admit_with(mut pod: Value, avoided_nodes: &AvoidedNodes) -> Value {
         pod: &pod,
         namespace: "default",
         random: 1,
-        has_disruption_policy: false,
+        needs_readiness_gate: false,
         avoided_nodes,
     };
     if let Some(patch) = mutate(&request, &Capabilities::default()).unwrap() {

@@ -110,7 +110,7 @@ proptest! {
     #[test]
     fn arbitrary_json_is_admitted_unchanged(pod in any_json(), capabilities in any_capabilities(), random in any::<u128>()) {
         let request = PodRequest {
-            pod: &pod, namespace: "default", random, has_disruption_policy: false,
+            pod: &pod, namespace: "default", random, needs_readiness_gate: false,
             avoided_nodes: &Default::default(),
         };
         prop_assert_eq!(mutate(&request, &capabilities), Ok(None));
@@ -123,7 +123,7 @@ proptest! {
         random in any::<u128>(),
     ) {
         let request = PodRequest {
-            pod: &pod, namespace: "default", random, has_disruption_policy: false,
+            pod: &pod, namespace: "default", random, needs_readiness_gate: false,
             avoided_nodes: &Default::default(),
         };
         if let Ok(Some(patch)) = mutate(&request, &capabilities) {

@@ -6,9 +6,8 @@ use lws_api::names::{annotation, ds_label};
 use serde_json::Value;
 
 use super::role::RoleView;
-use crate::admission::set::lws::unready_groups;
 use crate::model::ErrorList;
-use crate::model::json::{list_at, raw};
+use crate::model::json::raw;
 
 /// Warns if a DisaggregatedSet gains an annotation that works only on a LeaderWorkerSet or a role.
 pub(super) fn check_annotations(new: &Value, old: Option<&Value>, errors: &mut ErrorList) {
@@ -59,23 +58,5 @@ pub(super) fn check_role(ds: &str, view: &RoleView<'_>, errors: &mut ErrorList) 
                 "role {name}: the controller overwrites label {key}"
             ));
         }
-    }
-}
-
-/// Warns if an update adds a startup deadline or a `disruptionPolicy` to a role that has unready
-/// groups, according to the status of the stored `ds`.
-pub(super) fn check_unready_groups(
-    view: &RoleView<'_>,
-    old: &RoleView<'_>,
-    ds: &Value,
-    errors: &mut ErrorList,
-) {
-    let name = view.role.name.as_str();
-    let mut statuses = list_at(ds, "/status/roleStatuses").iter();
-    let Some(status) = statuses.find(|status| raw(status, "/name").as_str() == Some(name)) else {
-        return;
-    };
-    for warning in unready_groups::warnings(view.spec, old.spec, status) {
-        errors.warn(format!("role {name}: {warning}"));
     }
 }

@@ -8,6 +8,7 @@ use serde_json::{Map, Value, json};
 
 use super::{creation, path};
 use crate::admission::set::schema::Violations;
+use crate::admission::set::spelling::simplify;
 use crate::model::json::raw;
 use crate::model::{ErrorList, FieldError, FieldErrorType, Kind};
 
@@ -159,7 +160,9 @@ fn parse_yaml(text: &str) -> Result<Map<String, Value>, String> {
         with_snippet: false,
         budget: serde_saphyr::budget! { max_aliases: 0, max_depth: 16 },
     };
-    match serde_saphyr::from_str_with_options(text, options) {
+    let mut parsed = serde_saphyr::from_str_with_options(text, options);
+    parsed.iter_mut().for_each(simplify);
+    match parsed {
         Ok(Value::Object(fields)) => Ok(fields),
         Ok(Value::Null) => Ok(Map::new()),
         Ok(_) => Err("must be a YAML mapping of spec fields, such as `capacityPolicy: {}`".into()),

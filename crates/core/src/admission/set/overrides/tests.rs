@@ -406,7 +406,7 @@ fn bad_input_is_denied_with_its_key() {
             "must be of type object",
         ),
         (
-            "capacityPolicy:",
+            "capacityPolicy: true",
             ".capacityPolicy",
             "must be of type object",
         ),
@@ -448,7 +448,7 @@ fn bad_input_is_denied_with_its_key() {
             forbidden,
         ),
         (
-            "leaderWorkerTemplate: null",
+            "leaderWorkerTemplate: []",
             ".leaderWorkerTemplate",
             "must be of type object",
         ),
@@ -554,4 +554,14 @@ fn child_and_role_cannot_have_overrides_of_their_own() {
         denial.starts_with("spec.roles[0].metadata.annotations["),
         "{denial}"
     );
+}
+
+#[test]
+fn null_is_an_absent_field_and_a_whole_number_an_integer() {
+    let typed = "capacityPolicy:\nfailurePolicy: {nodeLost: null}\nminReadySeconds: 3.0e1";
+    for kind in KINDS {
+        let [typed, plain] = [typed, "failurePolicy: {}\nminReadySeconds: 30"]
+            .map(|it| Overrides::parse(kind, it).unwrap());
+        assert_eq!(typed, plain);
+    }
 }

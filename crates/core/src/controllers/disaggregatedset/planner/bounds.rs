@@ -40,6 +40,9 @@ pub(super) struct Bounds {
     pub retiring: Option<usize>,
     /// Whether the user has rolled back from the revision that this step scales down.
     pub was_rolled_back: bool,
+    /// Whether the revision that this step scales down is not expected to serve, and its capacity is
+    /// needed.
+    will_not_serve: bool,
     pub rows: Vec<RoleBounds>,
     /// Whether the step may remove all old groups of one role, which stops the old revision from
     /// serving. Each role's `maxUnavailable` still applies to its ready groups.
@@ -58,6 +61,7 @@ impl Bounds {
         Self {
             retiring,
             was_rolled_back: retiring.is_some_and(|index| index < rollout.rolled_back),
+            will_not_serve: rollout.is_reclaimable_abandoned && retiring == rollout.reclaimable,
             allows_outage: Outage::of_retiring(rollout, &rows) == Outage::AtOnce,
             roles_needing_capacity: rows
                 .iter()
@@ -83,10 +87,11 @@ impl Bounds {
                 }
                 Relax::NonServingRoles => {
                     bounds.allows_outage = true;
+                    let is_abandoned = bounds.is_abandoned();
                     for row in bounds
                         .rows
                         .iter_mut()
-                        .filter(|row| row.cannot_serve(bounds.was_rolled_back))
+                        .filter(|row| row.cannot_serve(is_abandoned))
                     {
                         row.floor = 0;
                     }
@@ -97,6 +102,13 @@ impl Bounds {
             }
         }
         bounds
+    }
+
+    /// Checks whether even the ready roles of the retiring revision count as not serving, because
+    /// the user has rolled back from it, or it is not expected to serve.
+    // Test: `fix_gets_the_nodes_of_a_revision_that_never_served`.
+    pub fn is_abandoned(&self) -> bool {
+        self.was_rolled_back || self.will_not_serve
     }
 
     /// Lowers the `floor` (minimum ready groups) of each growing role to its old size minus 1, or

@@ -94,7 +94,7 @@ pub(super) fn without_capacity(rollout: &SliceRollout, rows: &[RoleBounds]) -> b
     };
     match Outage::of_retiring(rollout, rows) {
         Outage::AtOnce => true,
-        _ if rollout.has_role_awaiting_scheduler => false,
+        _ if rollout.has_role_awaiting_scheduler || rollout.cannot_use_old_capacity() => false,
         Outage::WithoutCapacity => kept_roles(rows).any(needs_stop),
         Outage::Never => lacks_only_failed_roles(rollout, rows),
     }

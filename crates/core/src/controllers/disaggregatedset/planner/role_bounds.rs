@@ -106,9 +106,9 @@ impl RoleBounds {
     }
 
     /// Checks whether the role counts as not serving in the old revision: it has no Ready leader
-    /// there, or the user rolled back from that revision.
-    pub fn cannot_serve(&self, was_rolled_back: bool) -> bool {
-        was_rolled_back || self.retiring.with_leader_only_ready().ready == 0
+    /// there, or the revision [is abandoned](super::bounds::Bounds::is_abandoned).
+    pub fn cannot_serve(&self, is_abandoned: bool) -> bool {
+        is_abandoned || self.retiring.with_leader_only_ready().ready == 0
     }
 
     /// Checks whether the role exceeds `maxSurge` and its new pods are unschedulable.

@@ -34,6 +34,8 @@ pub struct SliceRollout {
     /// The index of an old revision that must free capacity for the new revision. One of its roles
     /// is down and has no Ready leader.
     pub reclaimable: Option<usize>,
+    /// Whether the revision at `reclaimable` is not expected to serve, so that no limit protects its groups.
+    pub is_reclaimable_abandoned: bool,
     /// Whether a new group is scheduled but not yet available, for example because it is loading
     /// its model.
     pub has_loading_group: bool,
@@ -58,6 +60,17 @@ impl SliceRollout {
     /// Checks whether new groups are unschedulable, or wait in a queue that may be full.
     pub(super) fn lacks_capacity(&self) -> bool {
         self.is_unschedulable() || self.has_queued_group
+    }
+
+    /// Checks whether stopping old groups cannot make the new revision serve, because its
+    /// unschedulable pods could not use their nodes. An example is a mistyped `nodeSelector`.
+    // Test: `mistyped_selector_of_roles`.
+    pub(super) fn cannot_use_old_capacity(&self) -> bool {
+        let waiting = || self.roles.iter().filter(|role| role.is_unschedulable);
+        waiting().any(|role| role.fits_no_old_node && role.target.ready == 0)
+            || (self.is_unschedulable()
+                && !self.has_queued_group
+                && waiting().all(|role| role.fits_no_old_node))
     }
 
     /// Checks whether the new revision can serve: every role has an available group that is not
@@ -150,6 +163,8 @@ pub struct RoleState {
     /// Whether this role's capacity is useless to every unschedulable role, because they use
     /// different nodes and no quota is exceeded.
     pub is_in_other_pool: bool,
+    /// Whether the role's unschedulable pods could use none of the old revisions' nodes or quota.
+    pub fits_no_old_node: bool,
     /// The role's groups in the new revision. Use `desired`, not `target.initial`, as their final
     /// number.
     pub target: ReplicaCounts,

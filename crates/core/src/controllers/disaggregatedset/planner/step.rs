@@ -24,7 +24,7 @@ pub(super) fn retire_non_serving_roles(
     }
     let mut old = bounds.retiring_replicas();
     for (row, count) in zip(&bounds.rows, &mut old) {
-        if row.cannot_serve(bounds.was_rolled_back) {
+        if row.cannot_serve(bounds.is_abandoned()) {
             *count = 0;
         }
     }

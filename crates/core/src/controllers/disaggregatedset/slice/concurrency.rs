@@ -1,8 +1,9 @@
 //! Decides which slices may continue their rollout, and which must wait.
 //!
 //! At most `maxConcurrentSliceUpdates` slices are updating at a time. A slice is updating from the
-//! creation of its new LeaderWorkerSets until only the new revision is left and serves. A pause or
-//! a missed deadline also stops slices that are already updating.
+//! creation of its new LeaderWorkerSets until only the new revision is left and serves. Without
+//! that field, only the last serving slice waits, and only if its update could stop it. A pause or a
+//! missed deadline also stops slices that are already updating.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,6 +32,10 @@ pub struct SlicePacing {
     pub awaits_surge_eviction: bool,
     /// `maxConcurrentSliceUpdates`, in slices; `None` if there is no limit.
     pub max_updating: Option<usize>,
+    /// Whether the set has several slices and no `maxConcurrentSliceUpdates`.
+    pub keeps_one_serving: bool,
+    /// Whether a dry run of the new revision has failed, so that no further slice starts to update.
+    pub is_rejected: bool,
 }
 
 impl SlicePacing {
@@ -44,6 +49,7 @@ impl SlicePacing {
         });
         Self {
             max_updating,
+            keeps_one_serving: max_updating.is_none() && slices > 1,
             ..Self::default()
         }
     }
@@ -117,7 +123,10 @@ struct SliceProgress {
     target_serves: bool,
     old_revisions: usize,
     has_old_groups: bool,
-    direction: Direction,
+    /// Whether the user has returned to a revision that is older than all others in the slice.
+    is_rollback: bool,
+    /// Whether `maxUnavailable` lets the update stop all groups of a role.
+    may_go_down: bool,
     /// The revisions that serve; `None` while that is unknown.
     serving: Option<BTreeSet<Arc<str>>>,
 }
@@ -175,16 +184,6 @@ impl TargetGroups {
     }
 }
 
-#[derive(Clone, Copy)]
-enum Direction {
-    Forward,
-    /// The user has returned to a revision that is older than all others in the slice.
-    Rollback {
-        /// Whether `maxUnavailable` lets the rollback stop all groups of a role.
-        may_go_down: bool,
-    },
-}
-
 impl SliceProgress {
     fn new(slice: &Slice, first_created: &FirstCreated<'_>) -> Self {
         let revisions = Revisions::new(slice);
@@ -199,20 +198,15 @@ impl SliceProgress {
             });
         let created = |revision| first_created.get(revision).copied().flatten();
         let old = revisions.old.iter().map(|old| created(old.revision));
-        let direction = if is_rollback(old, created(&slice.revision)) {
-            let may_go_down = units
-                .iter()
-                .any(|unit| (1..=unit.limits.max_unavailable).contains(&unit.desired));
-            Direction::Rollback { may_go_down }
-        } else {
-            Direction::Forward
-        };
         Self {
             target_children: TargetChildren::of(slice, &revisions),
             target_groups: TargetGroups::of(&revisions),
             old_revisions: revisions.old.len(),
             has_old_groups: revisions.old.iter().any(|old| !old.is_retired()),
-            direction,
+            is_rollback: is_rollback(old, created(&slice.revision)),
+            may_go_down: units
+                .iter()
+                .any(|unit| (1..=unit.limits.max_unavailable).contains(&unit.desired)),
             target_serves: serving
                 .as_ref()
                 .is_some_and(|serving| serving.contains(&slice.revision)),
@@ -298,11 +292,14 @@ fn queue(slices: &[SliceProgress], pacing: SlicePacing) -> Vec<usize> {
         // If the new revision is failing or has missed its deadline, start no further slice while
         // any new group is unavailable.
         // Test: `missed_deadline_stops_a_slice_until_its_new_groups_are_ready`.
+        let keeps_serving =
+            serves_anywhere || slice.is_down() || !slice.may_go_down || not_down > 1;
         let may_begin = if pacing.awaits_target && starts_anywhere {
             false
-        } else if let Direction::Rollback { may_go_down } = slice.direction
-            && (serves_anywhere || slice.is_down() || !may_go_down || not_down > 1)
-        {
+        } else if pacing.keeps_one_serving {
+            // Test: `slices_of_one_group_per_role`.
+            keeps_serving
+        } else if slice.is_rollback && keeps_serving {
             // A rollback ignores `maxConcurrentSliceUpdates`, unless it could take down the last
             // slice that serves.
             // Test: `rollback_waits_only_if_it_would_stop_the_last_slice_that_serves`.

@@ -38,6 +38,22 @@ pub struct Slice {
     pub stop: Option<SliceStop>,
 }
 
+impl Slice {
+    /// Checks whether new groups have lacked capacity for a minute, although no old group is left.
+    pub fn lacks_capacity(&self) -> bool {
+        let (new, old): (Vec<_>, Vec<_>) = self
+            .children
+            .iter()
+            .partition(|it| it.revision == self.revision);
+        new.iter().any(|it| it.has_unschedulable_pod) && old.iter().all(|it| it.replicas == 0)
+    }
+
+    /// Checks whether the slice has a LeaderWorkerSet of the target revision.
+    pub fn has_target_child(&self) -> bool {
+        self.children.iter().any(|it| it.revision == self.revision)
+    }
+}
+
 /// Why the rollout of a slice is *stopped*. A stopped slice replaces no groups, but still follows
 /// changes to `replicas`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,7 +83,7 @@ pub struct ChildSummary {
     pub is_terminating: bool,
     /// Whether deleting the child now would delete PVCs that must be retained.
     pub awaits_claims: bool,
-    /// Whether the child has PVCs that are to be deleted with it once a rollout completes.
+    /// Whether the child is needed to decide which PVCs to delete once a rollout completes.
     pub has_deletable_claims: bool,
     /// `spec.replicas`.
     pub replicas: u64,
@@ -88,6 +104,11 @@ pub struct ChildSummary {
     /// Whether this LeaderWorkerSet's capacity is useless to every unschedulable new role, because
     /// they use different nodes and no quota is exceeded.
     pub is_in_other_pool: bool,
+    /// Whether pods are unschedulable, and could use none of the old revisions' nodes or quota.
+    pub fits_no_old_node: bool,
+    /// Whether this old role keeps its revision from ever serving: it has never had an available
+    /// group, or it crashes at every start while its successor is available.
+    pub is_abandoned: bool,
     /// Whether a pod is terminating and is expected to exit soon.
     pub has_exiting_pod: bool,
     /// Whether a group has waited in a queue, such as Kueue's, for at least 60 seconds.

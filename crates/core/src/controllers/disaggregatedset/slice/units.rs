@@ -122,6 +122,16 @@ pub(super) fn planner_input(
         shared_children,
         rolled_back,
         reclaimable,
+        is_reclaimable_abandoned: reclaimable
+            .and_then(|index| revisions.old.get(index))
+            .is_some_and(|old| {
+                old.by_role.values().any(|child| {
+                    child.is_abandoned
+                        && child
+                            .counts
+                            .is_some_and(|it| it.leader_only_ready.count == 0)
+                })
+            }),
         has_loading_group: target().any(|child| child.has_loading_group),
         has_queued_group: target().any(|child| child.has_queued_group),
         has_role_awaiting_scheduler: target().any(|child| child.awaits_scheduler),
@@ -159,6 +169,7 @@ impl RolloutUnit<'_> {
             is_unscheduled: self.target.is_some_and(|child| child.is_unscheduled),
             holds_unused_capacity: is_starting
                 && self.target.is_some_and(|child| child.holds_unused_capacity),
+            fits_no_old_node: self.target.is_some_and(|child| child.fits_no_old_node),
             is_in_other_pool: self.target.is_some_and(|child| child.is_in_other_pool),
             target,
         })

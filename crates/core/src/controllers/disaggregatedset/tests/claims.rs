@@ -32,6 +32,8 @@ struct Rollout {
     old_claim: Value,
     groups: Ready,
     is_deletion_disabled: bool,
+    /// A merge patch for the metadata of the claim that an earlier rollout has kept.
+    kept_claim: Value,
 }
 
 impl Default for Rollout {
@@ -42,6 +44,7 @@ impl Default for Rollout {
             old_claim: json!({}),
             groups: Ready { old: 0, new: 2 },
             is_deletion_disabled: false,
+            kept_claim: json!({}),
         }
     }
 }
@@ -76,7 +79,7 @@ impl Rollout {
         for (revision, patch) in [
             ("old", self.old_claim),
             (HASH, json!({})),
-            ("gone", json!({})),
+            ("gone", self.kept_claim),
         ] {
             let claim = leader_claim(&format!("{DS}-0-{revision}-decode"))
                 .controlled_by("DisaggregatedSet", DS, DS_UID)
@@ -186,4 +189,36 @@ fn slice_with_too_many_revisions_loses_its_retired_children_but_no_claim() {
     let steps = format_steps(&checked_steps(&observed));
     assert!(steps.contains(&format!("delete LeaderWorkerSet {OLD_CHILD}")));
     assert_eq!(claim_deletions(&observed), [""; 0]);
+}
+
+#[test]
+fn claim_of_an_earlier_revision_is_deleted_if_it_is_annotated_and_reported_otherwise() {
+    let annotated = json!({"annotations": {annotation::DELETE_WHEN_REPLACED: DS_UID}});
+    let of_other_role = crate::testing::merged(
+        annotated.clone(),
+        json!({"labels": {ds_label::ROLE: "prefill"}}),
+    );
+    for (when_deleted, kept_claim, is_deleted, is_reported) in [
+        ("Delete", annotated.clone(), true, false),
+        ("Delete", json!({}), false, true),
+        ("Delete", of_other_role, false, false),
+        ("Retain", annotated, false, false),
+    ] {
+        let rollout = Rollout {
+            spec_rules: [when_deleted, "Retain"],
+            kept_claim,
+            ..Rollout::default()
+        };
+        let observed = rollout.observe();
+        let expected =
+            is_deleted.then_some("delete PersistentVolumeClaim data-nginx-disagg-0-gone-decode-0");
+        assert_eq!(claim_deletions(&observed), Vec::from_iter(expected));
+        let events = crate::controllers::disaggregatedset::plan(&observed, crate::testing::NOW)
+            .plan
+            .events;
+        assert_eq!(
+            events.iter().any(|it| it.reason == "ClaimsKept"),
+            is_reported
+        );
+    }
 }

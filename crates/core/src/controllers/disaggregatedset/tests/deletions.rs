@@ -8,11 +8,12 @@ use super::fixture::{built_child, child, nginx, patched, scaler, snapshot, upstr
 use super::reconcile::{HASH, Ready, planned, rolling, status_steps};
 use crate::cache::Cache;
 use crate::controllers::disaggregatedset::claims::DsClaims;
+use crate::controllers::disaggregatedset::readiness::Observation;
 use crate::controllers::disaggregatedset::{DsSnapshot, plan};
 use crate::model::unsupported::Unsupported;
 use crate::model::{Ds, Kind};
 use crate::plan::{Intent, Propagation, Reason};
-use crate::policies::capacity::Pool;
+use crate::policies::capacity::{CapacityDemand, Pool};
 use crate::policies::disruption::budget::DisruptionBudgets;
 use crate::testing::{CacheExt, StepExt, at, leader_claim, node};
 
@@ -37,6 +38,12 @@ fn count(observed: &DsSnapshot, reason: Reason) -> usize {
 /// Describes a spec in which `<parent>.<field>` has an unknown value.
 pub(super) fn unknown(parent: &str, field: &str) -> Unsupported {
     Unsupported::find(&json!({parent: {field: "Future"}}), &json!({parent: {}}))
+}
+
+pub(super) fn move_to(observation: &mut Observation, node: &str) {
+    for group in &mut observation.groups {
+        Arc::make_mut(&mut group.leader).node = node.into();
+    }
 }
 
 #[test]
@@ -81,10 +88,10 @@ fn broken_revision_releases_capacity_only_if_the_target_can_use_its_nodes() {
             let observation = observation.as_mut().unwrap();
             if child.revision() == HASH {
                 observation.unschedulable_since = Some(at(0));
-                observation.pool = Pool::of(&child.lws, &cache);
+                observation.demand = CapacityDemand::for_pool(Pool::of(&child.lws, &cache));
             } else if child.role() == "decode" {
                 observation.cannot_serve = cannot_serve;
-                observation.nodes = vec![old_node.into()];
+                move_to(observation, old_node);
             } else {
                 continue;
             }
@@ -217,12 +224,12 @@ fn failing_old_role_is_retired_only_once_the_target_serves() {
             if is_new {
                 lws.status.available_replicas = is_available.into();
                 observation.unschedulable_since = Some(at(900));
-                observation.pool = Pool::of(lws, &cache);
+                observation.demand = CapacityDemand::for_pool(Pool::of(lws, &cache));
             } else if is_decode {
                 let failing = json!([{"revision": "r", "time": at(failing_since).to_string()}]);
                 lws.status.failing_revisions = serde_json::from_value(failing).unwrap();
                 lws.status.ever_available_revisions = vec!["r".to_owned()];
-                observation.nodes = vec!["in-pool".into()];
+                move_to(observation, "in-pool");
             }
             for group in &mut observation.groups {
                 group.is_ready = !is_new && !is_decode;

@@ -14,6 +14,7 @@ use crate::controllers::disaggregatedset::{DsSnapshot, plan, plan_status};
 use crate::model::{Ds, Phase, Placement};
 use crate::plan::outcome::Outcome;
 use crate::plan::{Reason, Step};
+use crate::policies::capacity::{CapacityDemand, Pool};
 use crate::status::conditions::find_true;
 use crate::testing::{StepExt, at};
 
@@ -106,13 +107,19 @@ fn retirement_waits_for_min_ready_seconds() {
 fn retirement_exceeds_max_unavailable_once_pods_are_unschedulable_for_a_minute() {
     let ds = nginx(json!({"replicas": 3}), json!({"replicas": 3}));
     let mut observed = rolling(&ds, [Ready { old: 2, new: 2 }, Ready { old: 2, new: 2 }]);
+    let mut cache = crate::cache::Cache::default();
+    crate::testing::CacheExt::put(&mut cache, crate::testing::node("in-pool"));
+    let pool = Pool::of(&observed.children.list[0].lws, &cache);
     for (name, observation) in &mut observed.observations {
+        let observation = observation.as_mut().unwrap();
         if name.contains(HASH) {
-            let observation = observation.as_mut().unwrap();
             observation.unschedulable_since = Some(at(0));
+            observation.demand = CapacityDemand::for_pool(pool.clone());
             for group in &mut observation.groups {
                 group.is_ready = false;
             }
+        } else {
+            super::deletions::move_to(observation, "in-pool");
         }
     }
     for (second, stuck_at, expected) in [

@@ -58,7 +58,7 @@ impl<'a> SliceCreations<'a> {
     /// Returns the roles whose missing child is not created in this reconcile, and whether to omit
     /// the rollout's start event.
     pub(super) fn deferred(&self, templates: &DsTemplateCheck) -> DeferredCreations {
-        let is_created = |role: &str| templates.allows_creation() && self.new_child(role).is_some();
+        let is_created = |role: &str| !templates.has_failed() && self.new_child(role).is_some();
         DeferredCreations {
             roles: self
                 .missing_roles

@@ -13,9 +13,9 @@ pub(crate) enum DsTemplateCheck {
     NotNeeded,
     /// Run the dry runs just before creating `first_child`.
     Needed { first_child: String },
-    /// Repeat a dry run that failed earlier, because the cause can disappear without an edit.
+    /// Repeat a dry run that failed earlier, because the cause can disappear without an edit. It
+    /// follows all other writes, and no child is created until it has passed.
     Retried {
-        first_child: String,
         /// The API server's error; `None` until the failure has lasted long enough to report.
         rejection: Option<Rejection>,
     },
@@ -31,22 +31,21 @@ impl DsTemplateCheck {
         let Some(first) = new_children.next() else {
             return Self::NotNeeded;
         };
-        let ds = &snapshot.ds;
-        if template_check::is_skipped(&ds.meta) || !snapshot.has_old_children() {
+        if template_check::is_skipped(&snapshot.ds.meta) || !snapshot.has_old_children() {
             return Self::NotNeeded;
         }
         let first_child = first.name.clone();
-        let revision = snapshot.target.revision.as_str();
+        Self::recorded(snapshot).unwrap_or(Self::Needed { first_child })
+    }
+
+    /// Returns the check that follows from a failed dry run, if the status records one.
+    pub(super) fn recorded(snapshot: &DsSnapshot) -> Option<Self> {
+        let (ds, revision) = (&snapshot.ds, snapshot.target.revision.as_str());
         let failure = ds.status.dry_run_failure.as_ref();
         match template_check::recorded(&ds.meta, &ds.status.conditions, failure, revision) {
-            None if failure.is_none_or(|it| it.revision != revision) => {
-                Self::Needed { first_child }
-            }
-            Some(rejection) if rejection.is_permanent => Self::Invalid(rejection),
-            rejection => Self::Retried {
-                first_child,
-                rejection,
-            },
+            None if failure.is_none_or(|it| it.revision != revision) => None,
+            Some(rejection) if rejection.is_permanent => Some(Self::Invalid(rejection)),
+            rejection => Some(Self::Retried { rejection }),
         }
     }
 
@@ -54,7 +53,7 @@ impl DsTemplateCheck {
     pub fn rejection(&self) -> Option<&Rejection> {
         match self {
             Self::NotNeeded | Self::Needed { .. } => None,
-            Self::Retried { rejection, .. } => rejection.as_ref(),
+            Self::Retried { rejection } => rejection.as_ref(),
             Self::Invalid(rejection) => Some(rejection),
         }
     }
@@ -64,18 +63,9 @@ impl DsTemplateCheck {
         matches!(self, Self::Retried { .. } | Self::Invalid(_))
     }
 
-    pub fn allows_creation(&self) -> bool {
-        !matches!(self, Self::Invalid(_))
-    }
-
     /// Checks whether `child` is the first to be created, so that the dry runs must be sent just
     /// before it.
     pub fn precedes(&self, child: &NewChild<'_>) -> bool {
-        match self {
-            Self::Needed { first_child } | Self::Retried { first_child, .. } => {
-                *first_child == child.name
-            }
-            Self::NotNeeded | Self::Invalid(_) => false,
-        }
+        matches!(self, Self::Needed { first_child } if *first_child == child.name)
     }
 }

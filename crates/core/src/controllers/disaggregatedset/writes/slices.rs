@@ -106,6 +106,14 @@ impl<'a> DsWrites<'a> {
         }
     }
 
+    /// Repeats the dry runs of a template that has failed them.
+    pub fn retry_dry_runs(&mut self, slices: &[SliceDecision<'_>], templates: &DsTemplateCheck) {
+        if matches!(templates, DsTemplateCheck::Retried { .. }) {
+            let steps = self.dry_runs(slices);
+            self.plan.steps.extend(steps);
+        }
+    }
+
     /// Deletes the children of removed slices without scaling them down first.
     // Tests: `removed_slices_are_deleted_in_all_revisions`,
     // `child_of_a_removed_slice_is_not_deleted_while_it_owns_a_claim`.
@@ -225,7 +233,7 @@ impl<'a> DsWrites<'a> {
     /// Deletes the PVCs of an old child after a completed rollout. This must precede the child's
     /// deletion, because a failed PVC deletion is retried only while the child exists.
     // Test: `claims_are_deleted_after_checks_of_the_cache_and_before_their_child`.
-    fn delete_replaced_claims(&self, name: &str, slice: &mut SliceWrites<'a, '_>) {
+    fn delete_replaced_claims(&mut self, name: &str, slice: &mut SliceWrites<'a, '_>) {
         let Some(child) = slice.by_name.get(name).copied() else {
             return;
         };
@@ -237,10 +245,15 @@ impl<'a> DsWrites<'a> {
         }
         for claim in claims {
             let intent = Intent::delete_unchanged(Kind::PersistentVolumeClaim, &claim.meta);
-            let cause = "a finished rollout has replaced its revision, and both whenDeleted and \
-                         whenScaled are Delete";
+            let cause = "a finished rollout has replaced its revision, and whenDeleted is Delete";
             let step = Step::new(Reason::ClaimReplaced, intent);
             slice.push(step.report_deletion(self.ds(), "ClaimDeleted", cause));
+        }
+        let left = self.snapshot.claims.count_left(self.ds(), child);
+        if left > 0 {
+            self.plan
+                .events
+                .push(events::claims_kept(self.ds(), child, left));
         }
     }
 
@@ -265,7 +278,25 @@ impl<'a> DsWrites<'a> {
         {
             // Check each role only once, because all slices share its template.
             if checked_roles.insert(&child.input.role.name) {
-                steps.extend(template_check::steps(ds, &child.input.to_lws(), revision));
+                let old = self
+                    .snapshot
+                    .children
+                    .list
+                    .iter()
+                    .filter(|it| !self.snapshot.is_target(it));
+                let running = old.max_by_key(|it| {
+                    (
+                        it.role() == child.input.role.name,
+                        it.lws.status.ready_replicas,
+                    )
+                });
+                let running = running.map(|it| &it.lws.spec);
+                steps.extend(template_check::steps(
+                    ds,
+                    &child.input.to_lws(),
+                    revision,
+                    running,
+                ));
             }
         }
         steps

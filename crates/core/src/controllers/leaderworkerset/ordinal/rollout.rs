@@ -401,7 +401,11 @@ impl Rollout<'_> {
         if self.replicas == desired {
             return count_except(self.groups, updatable, |group| !group.is_down()) > 0;
         }
-        current.surge_lacks_capacity
+        // Test: `fix_while_the_old_group_terminates`.
+        let groups = || self.groups.values();
+        let is_needed =
+            groups().all(|it| it.is_down()) && groups().any(|it| it.must_release_capacity);
+        (current.surge_lacks_capacity || is_needed)
             && count(self.groups, desired..self.replicas, |group| group.is_ready) == 0
             && count(self.groups, updatable, |group| {
                 group.is_old() && group.is_down()

@@ -3,9 +3,9 @@
 //!
 //! With `whenDeleted: Delete`, the LWS owns the claims, and the garbage collector deletes them.
 //!
-//! With `whenScaled: Delete`, the claims of groups below `replicas` are annotated with the LWS's
-//! UID. Only annotated claims are deleted once their group is gone. Other claims may have been
-//! retained by an earlier policy or LWS, or belong to a surge group.
+//! With `whenScaled: Delete`, the claims of the running groups, surge groups included, are annotated
+//! with the LWS's UID. Only annotated claims are deleted once their group is gone. Other claims may
+//! have been retained by an earlier policy or LWS.
 //!
 //! A DisaggregatedSet scales down and deletes its LWSs in every rollout. So their claims follow the
 //! scaling and deletion of the DisaggregatedSet instead, which also becomes the owner.
@@ -18,7 +18,7 @@ use lws_api::names::{ds_label, label};
 use lws_api::template::ClaimTemplate;
 use serde_json::{Value, json};
 
-use crate::controllers::claim_retention::group_of;
+use crate::controllers::claim_retention::{self, RetentionPolicy, group_of};
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::leaderworkerset::snapshot::retention::Retention;
 use crate::model::{Kind, Lws, StatefulSet, VolumeClaim, state};
@@ -82,6 +82,20 @@ pub(crate) fn plan(snapshot: &LwsSnapshot) -> Vec<Step> {
     steps
 }
 
+/// Returns the writes that lead to the removal of the finalizer that protects retained claims.
+pub(crate) fn finalize(snapshot: &LwsSnapshot) -> Vec<Step> {
+    let lws = &snapshot.lws;
+    let claims = match RetentionPolicy::new(&lws.spec).when_deleted {
+        true => &[],
+        false => snapshot.claims.as_slice(),
+    };
+    claim_retention::finalize(
+        Kind::LeaderWorkerSet,
+        &lws.meta,
+        claims.iter().map(|it| &**it),
+    )
+}
+
 /// Returns the change that a claim needs, if any. `running` holds the indexes of the groups with a
 /// leader.
 fn assess(
@@ -113,13 +127,13 @@ fn assess(
         .and_then(|sts| state::applied_replicas(&sts.meta))
         .and_then(|replicas| i32::try_from(replicas).ok());
     let replicas = lws.spec.replicas().max(previous.unwrap_or(0));
+    let with_surge = replicas.max(leader_sts.map_or(0, |sts| sts.replicas));
     let should_annotate =
-        policy.when_scaled && (is_annotated || i64::from(group) < i64::from(replicas));
+        policy.when_scaled && (is_annotated || i64::from(group) < i64::from(with_surge));
     let controller = meta.controller_ref.as_ref().map(|owner| &owner.uid);
     // Do not adopt an ownerless claim whose group index is beyond the replicas. It may be left from
     // an earlier LWS.
     // Test: `adopts_and_deletes_only_claims_that_this_lws_used`.
-    let with_surge = replicas.max(leader_sts.map_or(0, |sts| sts.replicas));
     if controller.is_none() && !is_annotated && i64::from(group) >= i64::from(with_surge) {
         return None;
     }
@@ -168,6 +182,14 @@ fn update(lws: &Lws, retention: &Retention, claim: &VolumeClaim, should_annotate
     // In a merge patch, null removes the annotation.
     let annotation = if should_annotate { Some(value) } else { None };
     let mut annotations = BTreeMap::from([(key, annotation)]);
+    // Annotate a claim only when it is adopted, so that a user can remove the annotation to keep it.
+    // Test: `rollouts_keep_only_the_claims_of_the_previous_revision`.
+    let is_adopted =
+        retention.policy.when_deleted && !claim.meta.is_controlled_by(&policy_owner.uid);
+    if is_adopted && retention.parent.is_some() {
+        let (key, value) = state::encode_deleted_when_replaced(policy_owner);
+        annotations.insert(key, Some(value));
+    }
     let mut labels = pending_labels(lws, claim);
     if !labels.is_empty() {
         let (key, value) = state::encode_template_labeled();

@@ -15,9 +15,13 @@ use crate::model::{Cause, Lws, Pod, recovery};
 use crate::policies::capacity::{CapacityDemand, NonServingGroup, Shortages};
 
 /// The unready groups of a LeaderWorkerSet that occupy capacity. Empty unless some pod of the set
-/// cannot start or lacks capacity.
+/// cannot start or lacks capacity, or a revision is failing.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct NonServingGroups(Vec<RetirementCandidate>);
+pub struct NonServingGroups {
+    groups: Vec<RetirementCandidate>,
+    /// Whether no leader is Ready, and all groups belong to a revision that crashes at every start.
+    are_all_crashing: bool,
+}
 
 #[derive(Clone, Debug, PartialEq)]
 struct RetirementCandidate {
@@ -44,7 +48,10 @@ impl NonServingGroups {
         let only_lack_sandboxes = blocked_pods
             .iter()
             .all(|pod| Cause::of(pod) == Some(Cause::NoSandbox));
-        if only_lack_sandboxes && *shortages == Shortages::default() {
+        if only_lack_sandboxes
+            && *shortages == Shortages::default()
+            && lws.status.failing_revisions.is_empty()
+        {
             return Self::default();
         }
         let workload = cache.leader_workload(lws);
@@ -58,16 +65,29 @@ impl NonServingGroups {
         } else {
             CapacityDemand::new(&waiting, &lws.spec.leader_worker_template, lws, cache)
         };
+        // Limits protect only what serves. So while nothing does, a revision that crashes at every
+        // start yields to a newer one, even if it has served before.
+        // Test: `fix_gets_the_quota_of_a_revision_that_always_crashes`.
+        let leaders = || cache.leaders_of(lws.key());
+        let is_down = !leaders().any(|leader| leader.ready);
+        let is_crashing =
+            |leader: &Pod| is_down && lws.is_crashing(leader.meta.label(label::REVISION));
         let entries = groups.into_iter().map(|group| RetirementCandidate {
-            is_down_for_good: group.cannot_serve && !group.members.leader.ready,
-            occupies_needed_capacity: group.occupies(&demand),
+            is_down_for_good: (group.cannot_serve && !group.members.leader.ready)
+                || is_crashing(&group.members.leader),
+            occupies_needed_capacity: demand.could_use(&group.members),
             newly_unready_until: recovery::rollout_deadline(
                 &group.members.leader,
                 &group.members.workers,
             ),
             leader: group.members.leader,
         });
-        Self(entries.collect())
+        Self {
+            groups: entries.collect(),
+            are_all_crashing: is_down
+                && lws.is_crashing(revision)
+                && leaders().all(|it| is_crashing(it)),
+        }
     }
 
     /// Returns whether there are unready old groups below the index `desired`, and each of them is
@@ -76,7 +96,9 @@ impl NonServingGroups {
         let is_desired =
             |group: &&RetirementCandidate| group.leader.meta.group_index() < Some(desired);
         let mut groups = self.old(revision).filter(is_desired).peekable();
-        groups.peek().is_some() && groups.all(|group| group.is_down_for_good)
+        // Between two starts, a crashing group may have no pods.
+        (groups.peek().is_some() || self.are_all_crashing)
+            && groups.all(|group| group.is_down_for_good)
     }
 
     /// Returns whether old groups with an unready leader exist, and all of them became unready so
@@ -88,7 +110,10 @@ impl NonServingGroups {
 
     /// Returns the delay until the next newly unready group is no longer expected to recover.
     pub(crate) fn requeue_after(&self, now: Timestamp) -> Option<Duration> {
-        until_next(self.0.iter().filter_map(|it| it.newly_unready_until), now)
+        until_next(
+            self.groups.iter().filter_map(|it| it.newly_unready_until),
+            now,
+        )
     }
 
     /// Counts the unready groups whose revision is not `revision`.
@@ -119,7 +144,7 @@ impl NonServingGroups {
     }
 
     fn old(&self, revision: &str) -> impl Iterator<Item = &RetirementCandidate> {
-        let groups = self.0.iter();
+        let groups = self.groups.iter();
         groups.filter(move |group| group.leader.meta.label(label::REVISION) != revision)
     }
 }

@@ -18,8 +18,9 @@ use crate::model::Pod;
 /// The state that limits how many new groups start at once, in a rollout with both `maxSurge` and
 /// `maxUnavailable` above 0.
 ///
-/// Other rollouts need no limit. Without surge, no more groups exist than fitted before. With
-/// `maxUnavailable: 0`, no capacity is freed, and a node autoscaler must see all pending pods.
+/// Other rollouts need a limit only after they have stopped their last old group for a pending one.
+/// Without surge, no more groups exist than fitted before. With `maxUnavailable: 0`, no capacity is
+/// freed, and a node autoscaler must see all pending pods.
 #[derive(Clone, Debug, PartialEq)]
 pub struct StartOrder {
     template: NewTemplate,

@@ -67,6 +67,7 @@ pub(crate) fn build_status(
         avoided_nodes: lws.status.avoided_nodes.clone(),
         node_failures: lws.status.node_failures.clone(),
         ever_available_revisions: lws.status.ever_available_revisions.clone(),
+        serves_with_unready_workers: lws.status.serves_with_unready_workers,
         failing_revisions: lws.status.failing_revisions.clone(),
         unreplaced_groups: lws.status.unreplaced_groups.clone(),
         recent_failures: lws.status.recent_failures.clone(),

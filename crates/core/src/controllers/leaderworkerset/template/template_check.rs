@@ -50,9 +50,14 @@ pub(crate) fn known_rejection(context: &LwsContext<'_>) -> Option<Rejection> {
 /// skipped.
 pub(crate) fn dry_run(context: &LwsContext<'_>, plan: &mut Plan) {
     let effective = with_stored_templates(context.snapshot);
-    for step in template_check::steps(context.lws, &effective, &context.revision.key) {
-        plan.steps.push(step);
-    }
+    let previous = with_previous_template(context.snapshot);
+    let running = previous.as_ref().map(|it| &it.lws.spec);
+    plan.steps.extend(template_check::steps(
+        context.lws,
+        &effective,
+        &context.revision.key,
+        running,
+    ));
 }
 
 /// Returns the snapshot with the spec reverted to the revision of the leader workload.

@@ -266,10 +266,24 @@ fn hung_group_releases_its_nodes_unless_the_old_revision_failed_first() {
 }
 
 #[test]
-fn loading_old_group_is_not_broken_because_a_later_template_follows_its_failure() {
-    let set = set(json!([entry("old", "CrashLoop", -1)]));
-    let groups = observed(set, "old:loading new:unschedulable").non_serving_groups;
-    assert!(!groups.are_all_down_for_good("new", 1));
+fn loading_group_of_a_crashing_revision_yields_only_while_nothing_serves() {
+    for (reason, groups, expected) in [
+        ("CrashLoop", "old:loading new:unschedulable", true),
+        (
+            "CrashLoop",
+            "old:loading old:ready new:unschedulable",
+            false,
+        ),
+        ("ImagePullError", "old:loading new:unschedulable", false),
+    ] {
+        let set = set(json!([entry("old", reason, -1)]));
+        let observed = observed(set, groups).non_serving_groups;
+        assert_eq!(
+            observed.are_all_down_for_good("new", 1),
+            expected,
+            "{reason}, {groups}"
+        );
+    }
 }
 
 #[test]

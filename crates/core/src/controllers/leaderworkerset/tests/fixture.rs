@@ -52,6 +52,8 @@ pub(crate) fn without_children(lws: Lws) -> LwsSnapshot {
         stuck_pods: Default::default(),
         pending: Vec::new(),
         shortages: Default::default(),
+        last_group: Default::default(),
+        serves_with_unready_workers: false,
         non_serving_groups: Default::default(),
         starts: Default::default(),
         stable: None,
@@ -205,6 +207,7 @@ pub(crate) fn limits_for(desired_replicas: u32) -> RolloutLimits {
         desired_replicas,
         user_partition: 0,
         max_unavailable: 1,
+        min_serving: 0,
         unavailable_percent: None,
         max_surge: 0,
     }

@@ -109,18 +109,3 @@ fn warns_if_a_rollout_splits_or_merges_roles() {
         assert_eq!(warns, expected, "{old} {new}");
     }
 }
-
-#[test]
-fn policy_that_can_stop_the_unready_groups_of_a_role_warns_when_it_is_added() {
-    let groups = json!({"spec": {"leaderWorkerTemplate": {"size": 2}}});
-    let policy = merged(groups.clone(), json!({"spec": {"disruptionPolicy": {}}}));
-    let [mut old, new] = [groups, policy]
-        .map(|role| with_roles(&["prefill", "decode"].map(|name| role_with(name, role.clone()))));
-    old["status"] = json!({"roleStatuses": [
-        {"name": "prefill", "replicas": 2, "readyReplicas": 2},
-        {"name": "decode", "replicas": 2},
-    ]});
-    let result = validate(&new, Some(&old), &native());
-    assert_eq!(result.warnings().len(), 1, "{:?}", result.warnings());
-    assert!(result.warnings()[0].starts_with("role decode: 2 of 2 groups are not ready"));
-}

@@ -149,38 +149,3 @@ fn empty_policies_stay_empty_and_cause_no_error_or_warning() {
         }
     }
 }
-
-#[test]
-fn policy_that_can_stop_unready_groups_warns_when_it_is_added() {
-    let deadline = |seconds: i32| json!({"failurePolicy": {"startupDeadlineSeconds": seconds}});
-    let budget = json!({"disruptionPolicy": {}});
-    for (before, after, ready, expected) in [
-        (json!({}), deadline(60), 0, Some("startupDeadlineSeconds")),
-        (json!({}), budget.clone(), 2, Some("disruptionPolicy")),
-        (
-            deadline(60),
-            deadline(30),
-            0,
-            Some("startupDeadlineSeconds"),
-        ),
-        (deadline(60), deadline(90), 0, None),
-        (
-            budget.clone(),
-            json!({"disruptionPolicy": {"maxUnavailable": 2}}),
-            0,
-            None,
-        ),
-        (json!({}), json!({"failurePolicy": {}}), 0, None),
-        (json!({}), merged(deadline(60), budget), 3, None),
-    ] {
-        let groups = json!({"replicas": 3, "leaderWorkerTemplate": {"size": 2}});
-        let [mut old, new] = [&before, &after].map(|it| spec(merged(groups.clone(), it.clone())));
-        old["status"] = json!({"replicas": 3, "readyReplicas": ready});
-        let result = validate(&new, Some(&old), &Capabilities::default());
-        match (result.warnings(), expected) {
-            ([], None) => {}
-            ([warning], Some(field)) if warning.contains(field) => {}
-            (warnings, _) => panic!("{before} {after}: {warnings:?}"),
-        }
-    }
-}

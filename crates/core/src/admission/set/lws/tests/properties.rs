@@ -5,6 +5,8 @@ use proptest::prelude::*;
 use serde_json::{Map, Value};
 
 use super::{default, mutate, validate};
+use crate::admission::set::spelling::repair;
+use crate::model::Kind;
 use crate::testing::native;
 
 /// Field names that validation reads, so that arbitrary objects reach its rules.
@@ -43,6 +45,7 @@ proptest! {
     #[test]
     fn defaulting_is_idempotent(object in any_object()) {
         let mut complete = object.clone();
+        repair(Kind::LeaderWorkerSet, &mut complete);
         default(&mut complete);
         if let Some(patch) = mutate(&object) {
             let mut patched = object.clone();

@@ -474,6 +474,7 @@ fn extreme_values_are_clamped() {
             desired_replicas: 0,
             user_partition: 0,
             max_unavailable: 0,
+            min_serving: 0,
             unavailable_percent: None,
             max_surge: 0
         }

@@ -252,7 +252,7 @@ fn patch_removes_zero_and_empty_fields() {
     let empty = lws_status_patch(&LeaderWorkerSetStatus::default());
     let fields = empty["status"].as_object().unwrap();
     assert!(fields.values().all(Value::is_null));
-    assert_eq!(fields.len(), 13);
+    assert_eq!(fields.len(), 14);
     let status = status_for(&default_lws(), "Nn", &[]).status;
     let mut stored = json!({"status": {"readyReplicas": 9, "replicas": 9}});
     json_patch::merge(&mut stored, &lws_status_patch(&status));

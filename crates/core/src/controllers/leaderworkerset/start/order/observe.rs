@@ -25,15 +25,23 @@ const IMMEDIATE_BINDING: SignedDuration = SignedDuration::from_secs(2);
 
 impl StartOrder {
     /// Returns the state that orders the starts of new groups. Returns `None` unless `lws` is in a
-    /// rollout with both `maxSurge` and `maxUnavailable` above 0.
+    /// rollout with both `maxSurge` and `maxUnavailable` above 0, or has [stopped its last
+    /// group](RolloutScope::of_outage) for one that is still pending.
     pub fn observe(lws: &Lws, cache: &Cache) -> Option<Self> {
         let limits = RolloutLimits::from_spec(&lws.spec).ok()?;
-        if !has_surge_and_unavailable(lws, limits, cache) {
+        let has_surge = has_surge_and_unavailable(lws, limits, cache);
+        if !has_surge && !cache.may_lack_capacity(lws) {
             return None;
         }
         let template = NewTemplate::observe(lws, cache)?;
-        let scope = RolloutScope::of_slice(lws, cache)
-            .or_else(|| RolloutScope::of_set(lws, limits, &template, cache))?;
+        let of_rollout = || {
+            RolloutScope::of_slice(lws, cache)
+                .or_else(|| RolloutScope::of_set(lws, limits, &template, cache))
+        };
+        let scope = has_surge
+            .then(of_rollout)
+            .flatten()
+            .or_else(|| RolloutScope::of_outage(lws, &template, cache))?;
         let groups = template.groups(lws, cache);
         Some(Self {
             freed: scope.freed,
@@ -127,6 +135,23 @@ impl RolloutScope {
                 GroupIdentity::Ordinal => size,
                 GroupIdentity::Hash => 0,
             },
+            role_limit: None,
+        })
+    }
+
+    /// Describes a rollout that has stopped the last old group while a new one is unschedulable, as
+    /// after an edit that also adds replicas. The freed nodes must all go to that new group.
+    // Test: `scale_up_with_a_new_image_on_a_full_pool`.
+    fn of_outage(lws: &Lws, template: &NewTemplate, cache: &Cache) -> Option<Self> {
+        let is_down = lws.was_role_ever_available()
+            && !lws.was_ever_available(&template.revision)
+            && template.old_groups(lws, cache) == 0
+            && cache
+                .unschedulable_groups(lws)
+                .any(|it| template.describes(it));
+        is_down.then_some(Self {
+            freed: 0,
+            reused_indexes: 0,
             role_limit: None,
         })
     }

@@ -1,0 +1,65 @@
+//! Protects the PersistentVolumeClaims of a set whose `whenDeleted` changes to `Retain`.
+//!
+//! The set owns the claims until the controller has removed its owner references. If the set were
+//! deleted before that, the garbage collector would delete them. So this adds a finalizer, which
+//! the controller removes afterwards.
+
+use lws_api::disaggregatedset::MAX_ROLES;
+use lws_api::names::CLAIMS_FINALIZER;
+use serde_json::{Value, json};
+
+use crate::admission::object::{controller_name, stored_role};
+use crate::model::Kind;
+use crate::model::json::{list_at, raw};
+
+/// Adds the finalizer to `set` if the update from `old` stops the deletion of claims.
+pub(super) fn add(set: &mut Value, old: &Value) {
+    let mut roles = list_at(set, "/spec/roles").iter().take(MAX_ROLES);
+    let is_needed =
+        stops_deleting(set, old) || roles.any(|role| stops_deleting(role, stored_role(old, role)));
+    // The claims of a child belong to its DisaggregatedSet.
+    if !is_needed || controller_name(set, Kind::DisaggregatedSet).is_some() {
+        return;
+    }
+    let mut finalizers = list_at(set, "/metadata/finalizers").to_vec();
+    if !finalizers.contains(&json!(CLAIMS_FINALIZER)) {
+        finalizers.push(json!(CLAIMS_FINALIZER));
+        json_patch::merge(set, &json!({"metadata": {"finalizers": finalizers}}));
+    }
+}
+
+/// Compares two versions of a LeaderWorkerSet or of a role.
+fn stops_deleting(new: &Value, old: &Value) -> bool {
+    let path = "/spec/leaderWorkerTemplate/persistentVolumeClaimRetentionPolicy/whenDeleted";
+    raw(old, path) == "Delete" && raw(new, path) != "Delete"
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_change_from_delete_to_retain_adds_the_finalizer_once() {
+        let lws = |rule: Option<&str>| {
+            let policy = json!({"persistentVolumeClaimRetentionPolicy": {"whenDeleted": rule}});
+            json!({"name": "decode", "spec": {"leaderWorkerTemplate": policy}})
+        };
+        let ds = |rule| json!({"spec": {"roles": [lws(rule)]}});
+        for (old, new, expected) in [
+            (Some("Delete"), Some("Retain"), 1),
+            (Some("Delete"), None, 1),
+            (Some("Delete"), Some("Delete"), 0),
+            (None, Some("Retain"), 0),
+        ] {
+            for (old, mut new) in [(lws(old), lws(new)), (ds(old), ds(new))] {
+                add(&mut new, &old);
+                add(&mut new, &old);
+                assert_eq!(
+                    list_at(&new, "/metadata/finalizers").len(),
+                    expected,
+                    "{new}"
+                );
+            }
+        }
+    }
+}

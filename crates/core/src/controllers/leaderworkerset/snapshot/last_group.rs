@@ -1,0 +1,138 @@
+//! Keeps a rollout or a scale-down from stopping the last serving group without need.
+//!
+//! That group stays while another group is scheduled, and while stopping it would free no nodes,
+//! quota or queue capacity that a waiting group could use.
+
+use std::sync::Arc;
+
+use lws_api::leaderworkerset::GroupIdentity;
+use lws_api::names::{ds_label, label};
+
+use crate::cache::Cache;
+use crate::controllers::leaderworkerset::limits::RolloutLimits;
+use crate::model::numbers::unsigned;
+use crate::model::{GroupView, Lws, Members, Placement, Pod};
+use crate::policies::capacity::{CapacityDemand, Shortages};
+use crate::policies::disruption::surge_evictions::eviction_surge_of;
+
+/// The facts that decide whether the last serving group stays. Empty if no group serves.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct LastGroup {
+    is_serving: bool,
+    /// The revision that can start no group unless a serving group stops.
+    blocked_revision: Option<String>,
+    /// The lowest index of a ready Ordinal group, if a scale-down would remove every ready group.
+    removed_index: Option<u32>,
+}
+
+impl LastGroup {
+    pub(crate) fn observe(
+        lws: &Lws,
+        leaders: &[Arc<Pod>],
+        shortages: &Shortages,
+        cache: &Cache,
+    ) -> Self {
+        let own = Vec::from_iter(leaders.iter().filter(|it| cache.is_member(lws, it)));
+        if !own.iter().any(|it| may_serve(it)) {
+            return Self::default();
+        }
+        let revision = cache
+            .leader_workload(lws)
+            .map_or("", |it| it.label(label::REVISION));
+        let is_blocked = is_blocked(lws, revision, &own, shortages, cache);
+        Self {
+            is_serving: true,
+            blocked_revision: is_blocked.then(|| revision.to_owned()),
+            removed_index: removed_index(lws, &own, cache),
+        }
+    }
+
+    /// Returns `limits`, changed so that one group keeps serving if it must. `revision` is the one
+    /// that the reconcile applies.
+    // Tests: `scale_up_with_a_new_image`, `scale_down_while_the_first_group_reloads`.
+    pub(crate) fn adjust(&self, mut limits: RolloutLimits, revision: &str) -> RolloutLimits {
+        if !self.is_serving || self.blocked_revision.as_deref() == Some(revision) {
+            return limits;
+        }
+        // If `maxUnavailable` covers all groups, the user lets a rollout stop them all.
+        if limits.desired_replicas > limits.max_unavailable {
+            limits.min_serving = 1;
+        }
+        // The group stays like the surge group of a rollout, until a desired group is ready.
+        if let Some(index) = self.removed_index {
+            let surge = index
+                .saturating_add(1)
+                .saturating_sub(limits.desired_replicas);
+            limits.max_surge = limits.max_surge.max(surge);
+            limits.min_serving = 1;
+        }
+        limits
+    }
+}
+
+fn may_serve(leader: &Pod) -> bool {
+    GroupView::of_leader(leader).is_ready_in_deployment()
+}
+
+/// Returns whether no unready group is scheduled, and the groups of `revision` wait for capacity
+/// that a serving group occupies.
+fn is_blocked(
+    lws: &Lws,
+    revision: &str,
+    leaders: &[&Arc<Pod>],
+    shortages: &Shortages,
+    cache: &Cache,
+) -> bool {
+    let is_current = |group: &Members| group.leader.meta.label(label::REVISION) == revision;
+    let may_be_queued = lws.spec.scheduling.is_some()
+        || cache
+            .blocked_pods(lws)
+            .iter()
+            .any(|it| it.has_foreign_gate());
+    if *shortages == Shortages::default() && !may_be_queued {
+        return false;
+    }
+    let groups = leaders.iter().map(|leader| cache.members(leader));
+    let (ready, unready): (Vec<_>, Vec<_>) =
+        groups.partition(|it| cache.is_group_ready(&it.leader));
+    if unready
+        .iter()
+        .any(|it| it.placement(lws).is_scheduled() && is_current(it))
+    {
+        return false;
+    }
+    let waiting = Vec::from_iter(shortages.groups.iter().filter(|it| is_current(&it.members)));
+    let demand = CapacityDemand::new(&waiting, &lws.spec.leader_worker_template, lws, cache);
+    let mut serving = ready
+        .iter()
+        .chain(&unready)
+        .filter(|it| may_serve(&it.leader));
+    demand.is_unknown
+        || serving.any(|group| demand.could_use(group))
+        || unready
+            .iter()
+            .any(|it| is_current(it) && it.placement(lws) == Placement::Queued)
+}
+
+fn removed_index(lws: &Lws, leaders: &[&Arc<Pod>], cache: &Cache) -> Option<u32> {
+    let (desired, running) = (lws.spec.replicas(), cache.stateful_set(lws.key())?.replicas);
+    // The replacements of evicted groups, and the rollout of a DisaggregatedSet, decide by
+    // themselves which groups stay.
+    let revision = lws.meta.label(ds_label::REVISION);
+    if lws.spec.group_identity() == GroupIdentity::Hash
+        || !(1..running).contains(&desired)
+        || eviction_surge_of(lws, cache) > 0
+        || cache
+            .peers_of(lws)
+            .any(|it| it.meta.label(ds_label::REVISION) != revision)
+    {
+        return None;
+    }
+    let ready = leaders
+        .iter()
+        .filter(|it| may_serve(it) && cache.is_group_ready(it));
+    let lowest = ready.filter_map(|it| it.meta.group_index()).min()?;
+    (unsigned(desired)..unsigned(running))
+        .contains(&lowest)
+        .then_some(lowest)
+}

@@ -1,0 +1,255 @@
+//! Inputs under default or recommended settings in which a model must keep serving, or must serve
+//! again. Even seeds use Ordinal identity, and odd ones Hash.
+
+use lws_api::names::ds_label;
+
+use super::experiment::Incident::*;
+use super::experiment::{Experiment, FOREVER, Incident, LOAD_SECONDS, Outcome, UNSCHEDULABLE};
+use super::prelude::{
+    CRASHING, Case, Change, Kind, MISTYPED, Scenario, World, at_most, commits, ensure, equal,
+    is_serving, is_terminating, json, label, objects, str_at,
+};
+use crate::actors::is_leader;
+use crate::actors::kubelet::{ImageFault, MISSING_ACCOUNT, UNREADY_WORKERS};
+use crate::invariants::updated::IMAGE;
+
+pub fn scenarios() -> Vec<Scenario> {
+    let mut all = last_serving_group();
+    all.extend(groups_that_serve_nothing());
+    all.extend([
+        scenario("rejected_template_blocks_no_scaling", rejected_template),
+        scenario(
+            "policies_leave_a_set_alone_whose_workers_never_pass_their_probe",
+            unready_workers,
+        ),
+    ]);
+    all
+}
+
+fn scenario(name: &str, case: impl Fn(u64) -> Case + Sync + 'static) -> Scenario {
+    Scenario::seeded(name, [8, 32], move |seed| case(seed).seed(seed))
+}
+
+/// Returns a set with the default limits and no policy.
+fn plain(seed: u64, replicas: &[i64], free_pods: i64, events: &[(u64, Incident)]) -> Experiment {
+    Experiment {
+        replicas: replicas.to_vec(),
+        is_hash: seed % 2 == 1,
+        policies: json!({}),
+        free_pods,
+        events: events.to_vec(),
+        ..Experiment::default()
+    }
+}
+
+/// Gives `experiment` the recommended limits and policies.
+fn recommended(experiment: Experiment) -> Experiment {
+    let Experiment {
+        limits, policies, ..
+    } = Experiment::readme();
+    Experiment {
+        limits,
+        policies,
+        ..experiment
+    }
+}
+
+fn last_serving_group() -> Vec<Scenario> {
+    let keeps_serving = |name, experiment: fn(u64) -> Experiment| {
+        scenario(name, move |seed| down_for_at_most(0, experiment(seed)))
+    };
+    vec![
+        keeps_serving("mistyped_selector_of_roles", |seed| {
+            let free_pods = [8, 2, 0, 4][seed as usize / 2 % 4];
+            plain(seed, &[1, 3], free_pods, &[(10, Rollout(UNSCHEDULABLE))])
+        }),
+        keeps_serving("scale_up_with_a_new_image", |seed| {
+            let replicas: &[i64] = if seed % 4 < 2 { &[1] } else { &[1, 1] };
+            plain(seed, replicas, 8, &[(10, ScaledRollout(2, "v2"))])
+        }),
+        keeps_serving("scale_up_with_a_mistyped_selector", |seed| {
+            plain(seed, &[1], 4, &[(10, ScaledRollout(2, UNSCHEDULABLE))])
+        }),
+        scenario("scale_up_with_a_new_image_on_a_full_pool", |seed| {
+            let experiment = plain(seed, &[1], 0, &[(10, ScaledRollout(2, "v2"))]);
+            down_for_at_most(LOAD_SECONDS + 30, experiment)
+        }),
+        keeps_serving("scale_down_while_the_first_group_reloads", |seed| {
+            let replicas: &[i64] = if seed % 4 < 2 { &[2] } else { &[2, 1] };
+            plain(seed, replicas, 0, &[(10, CrashOn(0)), (30, Scale(1))])
+        }),
+        keeps_serving("slices_of_one_group_per_role", |seed| Experiment {
+            slices: 2 + seed as i64 / 2 % 2,
+            ..plain(seed, &[1, 1], 0, &[(10, Rollout("v2"))])
+        }),
+    ]
+}
+
+/// Checks the downtime, and that a good last image serves in the end without a group too many.
+fn down_for_at_most(seconds: u64, experiment: Experiment) -> Case {
+    let case = experiment
+        .with_policies()
+        .with(|setup| setup.checks_last_group = true);
+    case.check(move |world: &World| {
+        at_most(
+            "seconds down",
+            Outcome::of(world, &experiment).down_seconds,
+            seconds,
+        )?;
+        if experiment.final_image() == UNSCHEDULABLE {
+            return Ok(());
+        }
+        last_image_serves(world, &experiment)
+    })
+}
+
+fn last_image_serves(world: &World, experiment: &Experiment) -> Result<(), String> {
+    let serving = || objects(world, Kind::Pod).filter(|pod| is_leader(pod) && is_serving(pod));
+    for (role, groups) in experiment.groups_after(u64::MAX) {
+        let of_role = || serving().filter(|pod| label(pod, ds_label::ROLE) == role);
+        let is_updated = of_role().all(|pod| str_at(pod, IMAGE) == Some(experiment.final_image()));
+        ensure(is_updated, format!("role {role:?} runs an earlier image"))?;
+        ensure(
+            (1..=groups).contains(&(of_role().count() as i64)),
+            format!("role {role:?} has {} of {groups} groups", of_role().count()),
+        )?;
+    }
+    Ok(())
+}
+
+fn groups_that_serve_nothing() -> Vec<Scenario> {
+    let recovers = |name, experiment: fn(u64) -> Experiment| {
+        scenario(name, move |seed| {
+            let experiment = experiment(seed);
+            experiment.with_policies().check(move |world: &World| {
+                last_image_serves(world, &experiment)?;
+                let live = objects(world, Kind::Pod).filter(|pod| !is_terminating(pod));
+                equal("pods", live.count() as i64, experiment.pods())
+            })
+        })
+    };
+    fn crashes_at_every_start(seed: u64, replicas: &[i64]) -> Experiment {
+        let fix = (2 * LOAD_SECONDS + 17 * (seed % 32), Rollout("v2"));
+        let events = [
+            (0, Image("v1", Some(ImageFault::Crashes))),
+            (10, CrashOn(0)),
+            fix,
+        ];
+        recommended(plain(seed, replicas, 0, &events))
+    }
+    vec![
+        recovers(
+            "fix_gets_the_quota_of_a_revision_that_always_crashes",
+            |seed| Experiment {
+                has_quota: true,
+                ..crashes_at_every_start(seed, &[1])
+            },
+        ),
+        recovers(
+            "fix_gets_the_nodes_of_a_revision_that_always_crashes",
+            |seed| crashes_at_every_start(seed, &[1]),
+        ),
+        recovers("fix_gets_the_nodes_of_a_role_that_always_crashes", |seed| {
+            Experiment {
+                has_quota: seed % 4 >= 2,
+                ..crashes_at_every_start(seed, &[1, 1])
+            }
+        }),
+        scenario("old_revision_is_tried_again_if_the_fix_fails_too", |seed| {
+            let replicas: &[i64] = if seed % 4 < 2 { &[1] } else { &[1, 1] };
+            let mut experiment = crashes_at_every_start(seed, replicas);
+            experiment.events[2].1 = Rollout(if seed % 8 < 4 { MISTYPED } else { CRASHING });
+            experiment.events.push((LOAD_SECONDS, Image("v1", None)));
+            experiment.with_policies().check(move |world: &World| {
+                ensure(
+                    !Outcome::of(world, &experiment).ends_down,
+                    "the model stays down",
+                )
+            })
+        }),
+        recovers(
+            "fix_gets_the_quota_of_a_first_revision_that_always_crashes",
+            |seed| Experiment {
+                has_quota: true,
+                first_image: CRASHING,
+                ..recommended(plain(
+                    seed,
+                    &[1],
+                    0,
+                    &[(2 * LOAD_SECONDS + 17 * seed, Rollout("v2"))],
+                ))
+            },
+        ),
+        recovers(
+            "fix_gets_the_nodes_of_a_revision_that_never_served",
+            |seed| {
+                let events = [
+                    (0, Image("v2", Some(ImageFault::CrashesTimes(u32::MAX)))),
+                    (10, Rollout("v2")),
+                    (3 * LOAD_SECONDS, Outage(2, FOREVER)),
+                    (60 + 17 * seed, Rollout("v3")),
+                ];
+                // Without policies, an Ordinal group on a lost node does not return.
+                Experiment {
+                    is_hash: false,
+                    limits: (1, 0),
+                    ..plain(seed, &[1, 1], 4, &events)
+                }
+            },
+        ),
+    ]
+}
+
+/// The user applies a template that names a missing ServiceAccount, and more replicas with it.
+fn rejected_template(seed: u64) -> Case {
+    let replicas: &[i64] = if seed % 4 < 2 { &[1] } else { &[1, 1] };
+    let experiment = plain(
+        seed,
+        replicas,
+        4,
+        &[(10, ScaledRollout(2, MISSING_ACCOUNT))],
+    );
+    experiment.with_policies().check(move |world: &World| {
+        let serving = objects(world, Kind::Pod).filter(|pod| is_serving(pod));
+        equal(
+            "serving pods",
+            serving.count() as i64,
+            experiment.pods() + experiment.size,
+        )?;
+        let status = world
+            .store
+            .get(&experiment.key())
+            .map(|set| set["status"].to_string());
+        ensure(
+            status.unwrap_or_default().contains("TemplateRejected"),
+            "no rejection is reported",
+        )
+    })
+}
+
+/// Only the leaders of a set become ready. The user adds the policies, and a leader restarts.
+fn unready_workers(seed: u64) -> Case {
+    let mut experiment = Experiment {
+        is_hash: false,
+        first_image: UNREADY_WORKERS,
+        min_rest: 2 * 3600,
+        ..recommended(plain(
+            seed,
+            if seed % 2 == 0 { &[1] } else { &[1, 1] },
+            2,
+            &[],
+        ))
+    };
+    experiment.events = vec![(2 * 3600, AddPolicies), (60, DeletedLeader)];
+    experiment.with_policies().check(move |world: &World| {
+        let leaders = objects(world, Kind::Pod).filter(|pod| is_leader(pod) && is_serving(pod));
+        equal("Ready leaders", leaders.count(), experiment.replicas.len())?;
+        let created = commits(world, Kind::Pod)
+            .filter(|it| it.change == Change::Added && is_leader(&it.object));
+        equal(
+            "created leaders",
+            created.count(),
+            experiment.replicas.len() + 1,
+        )
+    })
+}
