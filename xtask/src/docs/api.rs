@@ -5,15 +5,16 @@ use serde_json::{Map, Value};
 
 const INTRODUCTION: &str = "# API reference
 
-Generated from the CRDs by `cargo xtask docs`. `[]` denotes the items of a list. Required fields
-are **bold**. See [events.md](events.md) for conditions, [names.md](names.md) for labels,
-annotations and environment variables, and
-[How it works](../concepts/overview.md#revisions-and-rollouts) for the changes that restart groups.
-[Extensions](compatibility.md#extensions) explains what *alpha extension* means.
+Generated from the CRDs by `cargo xtask docs`. `[]` denotes list items, and required fields are
+**bold**. The fields within an [alpha extension](compatibility.md#extensions) are extensions too.
+`kubectl explain` describes the fields that this page does not expand.
 ";
 
+/// The mark in the description of a field that upstream lacks.
+const EXTENSION_MARK: &str = " (alpha extension)";
+
 /// Fields that are documented elsewhere and not expanded, with the type name to show.
-const OPAQUE_FIELDS: [(&str, &str); 4] = [
+const OPAQUE_FIELDS: [(&str, &str); 11] = [
     ("leaderTemplate", "PodTemplateSpec (core/v1)"),
     ("workerTemplate", "PodTemplateSpec (core/v1)"),
     (
@@ -21,6 +22,14 @@ const OPAQUE_FIELDS: [(&str, &str); 4] = [
         "list of PersistentVolumeClaim (core/v1)",
     ),
     ("spec.roles[].spec", "spec of a LeaderWorkerSet"),
+    ("spec.roles[].metadata", "`labels` and `annotations`"),
+    ("spec.roles[].subRoles[].scaling", "same as a role's"),
+    ("subRoleStatuses", "same as `roleStatuses`"),
+    ("spec.scheduling", "[object](../tasks/gangs.md)"),
+    // The controllers' own state.
+    ("status.dryRunFailure", "object"),
+    ("status.reclaims", "object"),
+    ("status.rolloutProgress", "object"),
 ];
 
 /// Renders the API reference as Markdown.
@@ -83,18 +92,21 @@ fn write_fields(path: &str, schema: &Value, page: &mut String) {
             format!("`{path}`")
         };
         let field_type = opaque_type.map_or_else(|| type_name(field), str::to_owned);
-        page.push_str(&format!(
-            "| {shown} | {field_type} | {} |\n",
-            describe(field)
-        ));
+        let description = describe(field);
+        page.push_str(&format!("| {shown} | {field_type} | {description} |\n"));
         if opaque_type.is_some() {
             continue;
         }
-        write_fields(&path, field, page);
+        let mut nested = String::new();
+        write_fields(&path, field, &mut nested);
         // Conditions have the standard Kubernetes fields.
         if path != "status.conditions" {
-            write_fields(&format!("{path}[]"), &field["items"], page);
+            write_fields(&format!("{path}[]"), &field["items"], &mut nested);
         }
+        if description.contains(EXTENSION_MARK) {
+            nested = nested.replace(EXTENSION_MARK, "");
+        }
+        page.push_str(&nested);
     }
 }
 
@@ -111,16 +123,25 @@ fn type_name(schema: &Value) -> String {
     }
 }
 
-/// Formats a field's description, default and constraints.
+/// Formats a field's description, default and constraints. Omits the default and the list of values
+/// if the description already states them.
 fn describe(schema: &Value) -> String {
-    let mut parts = vec![text(&schema["description"]).to_owned()];
-    match &schema["default"] {
-        Value::Null => {}
-        Value::String(default) if default.is_empty() => {}
-        Value::String(default) => parts.push(format!("Default: `{default}`.")),
-        default => parts.push(format!("Default: `{default}`.")),
+    let prose = text(&schema["description"]);
+    let mut parts = vec![prose.to_owned()];
+    let default = match &schema["default"] {
+        Value::Null => String::new(),
+        Value::String(default) => default.clone(),
+        default => default.to_string(),
+    };
+    let states_default = prose.contains(&format!("Defaults to {default}."))
+        || prose.contains(&format!("{default} (default)"));
+    if !default.is_empty() && !states_default {
+        parts.push(format!("Default: `{default}`."));
     }
-    if let Some(values) = schema["enum"].as_array() {
+    let words: Vec<&str> = prose.split(|c: char| !c.is_alphanumeric()).collect();
+    if let Some(values) = schema["enum"].as_array()
+        && !values.iter().all(|value| words.contains(&text(value)))
+    {
         let values: Vec<String> = values
             .iter()
             .map(|value| format!("`{}`", text(value)))
@@ -134,7 +155,8 @@ fn describe(schema: &Value) -> String {
         ("maxItems", "Maximum items:"),
         ("maxLength", "Maximum length:"),
     ] {
-        if !schema[limit].is_null() {
+        // The range of a 32-bit integer is not worth stating.
+        if !schema[limit].is_null() && schema[limit] != i32::MAX {
             parts.push(format!("{description} {}.", schema[limit]));
         }
     }
@@ -180,6 +202,25 @@ mod tests {
             assert!(page.lines().any(|line| line == row), "{row}\n{page}");
         }
         assert!(!page.contains("workerTemplate.spec"), "{page}");
+    }
+
+    #[test]
+    fn rows_repeat_nothing() {
+        let schema = json!({"properties": {
+            "mode": {"type": "string", "default": "A", "enum": ["A", "B"], "description": "A (default) or B."},
+            "policy": {"type": "object", "description": "Limits (alpha extension).", "properties": {
+                "size": {"type": "integer", "default": 1, "maximum": i32::MAX, "description": "Pods (alpha extension). Defaults to 1."},
+            }},
+        }});
+        let mut page = String::new();
+        write_fields("spec", &schema, &mut page);
+        let rows: Vec<&str> = page.lines().collect();
+        let expected = [
+            "| `spec.mode` | string | A (default) or B. |",
+            "| `spec.policy` | object | Limits (alpha extension). |",
+            "| `spec.policy.size` | integer | Pods. Defaults to 1. |",
+        ];
+        assert_eq!(rows, expected);
     }
 
     #[test]
