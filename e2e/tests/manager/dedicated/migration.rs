@@ -196,15 +196,15 @@ fn configuration() -> Value {
     })
 }
 
-/// Returns the steps of a guide before its section "Verify", and the rest. Of its sections
+/// Returns the steps of a guide before its section "Verify", and the rest. Of its subsections
 /// "With …", only the one with the heading `method` applies.
 fn guide(page: &str, method: &str) -> Result<[Tutorial; 2]> {
     let page = fs::read_to_string(workspace_root().join("docs/getting-started").join(page))?;
     let (steps, verify) = page
-        .split_once("\n## Verify")
+        .split_once(". Verify\n")
         .context("no section Verify")?;
     let applicable: String = steps
-        .split("\n## ")
+        .split("\n### ")
         .filter(|section| section.starts_with(method) || !section.starts_with("With "))
         .collect();
     Ok([Tutorial::parse(&applicable)?, Tutorial::parse(verify)?])
