@@ -7,6 +7,29 @@
 //! Start at `provider`, which dispatches, and `interface`, which has the inputs and results. Then
 //! read `native::plan` or `volcano::plan`. `snapshot` reads the cache, `adoption` and `cleanup`
 //! handle orphaned and unused objects, and `condition` reports the result in the status.
+//!
+//! # Adding a scheduler
+//!
+//! Schedulers are variants of an enum, not plugins. For an example, run `git grep -il volcano`. The
+//! compiler does not find the comparisons with `Some(SchedulerProvider::` and `"volcano"`.
+//!
+//! 1. Add a `SchedulerProvider` in `model/capabilities.rs`. Add its name to the manager's
+//!    `config/validate.rs`, and to `discovery.rs`, which checks that the cluster serves its API.
+//! 2. Add a `Kind`, a reduced type in `model/gang`, and a watch in the manager's `watches.rs`.
+//!    Store the objects in `cache/scheduling.rs`, and list the labels and annotations that you read
+//!    in `model/meta/cached_keys.rs`.
+//! 3. Plan its objects in a new module here, and extend `provider`, `snapshot` and `adoption`.
+//! 4. Make pods join their gang in `admission/pod/gang.rs`. Reject the settings that the scheduler
+//!    lacks in `admission/set/lws/scheduling.rs`.
+//! 5. Say in `model/group/placement.rs` when a group waits in a queue, because rollouts and
+//!    `capacityPolicy` depend on that. Only `model/pod/scheduler_report.rs` parses messages.
+//! 6. Grant the permissions in a new directory of `config/components`, and list that directory in
+//!    `xtask/src/manifests/chart_rules.rs`. In the chart, extend `templates/rbac.yaml` and
+//!    `values.schema.json`.
+//! 7. In the plugin, extend `validate.rs`, `status/reasons.rs`, `doctor/installation.rs`,
+//!    `doctor/gang.rs` and `doctor/permissions.rs`.
+//! 8. Test against the real scheduler in `e2e/tests/integrations`, and update
+//!    `docs/tasks/gangs.md`.
 
 mod adoption;
 mod cleanup;

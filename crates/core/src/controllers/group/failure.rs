@@ -1,5 +1,22 @@
 //! Describes a detected pod failure, and converts it to an entry of `status.recentFailures`. The
 //! form that is stored on the leader is [`RecordedFailure`](crate::plan::RecordedFailure).
+//!
+//! # Adding a cause of failure
+//!
+//! For an example, run `git grep -il 'unready_\?deadline'`.
+//!
+//! 1. Add the fields that you need to `model/pod.rs`, and check that `cache/predicates.rs` lets a
+//!    change of them start a reconcile of the group.
+//! 2. Add a `FailureKind` here, and a `PodFailureKind` in `plan/cause.rs`. Never rename a
+//!    `PodFailureKind`, because the leader's annotation `group-failure` stores the name.
+//! 3. Detect the failure in `detect.rs`. If `failurePolicy.rules` should apply, get the action from
+//!    `rules::action`. If another pod's eviction can cause the failure, discard it in `select`.
+//! 4. Decide in `blame.rs` whether it counts against a node, as crashes and deadlines do. If it
+//!    shows that a revision does not start, accept it in `is_failed_start`.
+//! 5. Add its label to the manager's `RECREATION_LABELS`, so that its counter starts at zero, and
+//!    to `every_recreation_has_a_zero_sample`. The compiler finds neither place.
+//! 6. Test it in `group/tests` and in the simulator's `scenarios/failure_policy.rs`. Update
+//!    `docs/reference/metrics.md` and `docs/design/failure-handling.md`.
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
