@@ -12,7 +12,7 @@ use regex::Regex;
 
 const PAGE: &str = include_str!("../../../../../docs/reference/automatic-actions.md");
 const EVENTS_PAGE: &str = include_str!("../../../../../docs/reference/events.md");
-const HEADER: &str = "| Action | Trigger | Enabled by | To turn it off | Event | Upstream |";
+const HEADER: &str = "| Action | Trigger | Setting | Event |";
 
 /// The only row whose action cannot have an event.
 const ROW_WITHOUT_EVENT: &str = "Lets Kubernetes delete the claims of a set";
@@ -346,8 +346,8 @@ fn rows() -> Vec<Row> {
             continue;
         }
         let cells = Vec::from_iter(line.trim_matches('|').split('|').map(str::trim));
-        let [action, _trigger, _enabled_by, _turn_off, event, _upstream] = cells[..] else {
-            panic!("the row does not have six cells: {line}");
+        let [action, _trigger, _setting, event] = cells[..] else {
+            panic!("the row does not have four cells: {line}");
         };
         assert!(!cells.contains(&""), "the row has an empty cell: {line}");
         rows.push(Row { action, event });
