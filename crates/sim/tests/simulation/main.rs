@@ -48,7 +48,7 @@ mod suites {
 
 #[test]
 fn guide_shows_the_results_of_the_published_shapes() {
-    let (path, table) = ("getting-started/should-i-switch.md", published::markdown());
+    let (path, table) = ("reference/performance.md", published::markdown());
     let is_current = published::read_page(path).contains(&format!("\n\n{table}\n"));
     assert!(
         is_current,

@@ -1,4 +1,4 @@
-//! The benchmark cases and their limits. `docs/reference/performance.md` defines each measurement.
+//! The benchmark cases and their limits. The crate's documentation defines the measurements.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};

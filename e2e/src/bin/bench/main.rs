@@ -1,6 +1,16 @@
 //! Measures the manager on a local cluster and compares it with plain StatefulSets.
 //!
-//! `docs/reference/performance.md` defines the measurements.
+//! `docs/reference/performance.md` shows the headline measurements, and defines their baselines.
+//! Each workload size gets a new control plane. The other measurements are:
+//!
+//! - Requests and pod patches: the manager's requests in the audit log, including conflicts, but
+//!   not watches or Lease renewals.
+//! - CPU and peak RSS: read from `/proc`. The control plane's CPU time includes KWOK.
+//! - Baseline with metadata: plain StatefulSets whose pods have as many labels, annotations and
+//!   variables as those of a LeaderWorkerSet.
+//! - "object is being deleted" errors: how often kube-controller-manager tried to create an object
+//!   while a terminating one still had its name.
+//! - Idle GPU-seconds: the GPUs that no serving group uses, summed over the measured seconds.
 
 mod cases;
 mod forecast;
@@ -28,6 +38,19 @@ use crate::cases::{Benchmark, Case};
 const PAGE: &str = "docs/reference/performance.md";
 const BEGIN: &str = "<!-- written by `cargo xtask bench --write-docs`: begin -->\n";
 const END: &str = "<!-- written by `cargo xtask bench --write-docs`: end -->\n";
+/// The names of the measurements that [`PAGE`] shows.
+const HEADLINES: [&str; 10] = [
+    "wall time",
+    "wall time vs. baseline creation",
+    "peak RSS",
+    "requests in 60 s",
+    "worker DELETE → leader DELETE, median",
+    "process start → first write",
+    "time to replace a group, median",
+    "start: groups serving",
+    "serving time lost, 1 group",
+    "serving time lost, 3 groups",
+];
 const EXAMPLES: &str = "Examples:
   cargo xtask bench                              the default cases, in about 20 minutes
   cargo xtask bench --small --case groups-200    a quick smoke test
@@ -87,8 +110,7 @@ fn main() -> Result<()> {
         "Cores: {cores}. Runs: {}. Duration: {minutes} min.",
         arguments.runs
     );
-    let report = format!("{summary}\n\n{}", report::table(&results));
-    println!("\n{report}");
+    println!("\n{summary}\n\n{}", report::table(&results));
 
     if let Some(path) = &arguments.json {
         let json = json!({"manager": benchmark.manager.binary, "cores": cores, "results": results});
@@ -100,6 +122,9 @@ fn main() -> Result<()> {
             .with_context(|| format!("failed to write {}", path.display()))?;
     }
     if arguments.write_docs {
+        let mut headlines = results.clone();
+        headlines.retain(|result| HEADLINES.contains(&result.name));
+        let report = format!("{summary}\n\n{}", report::table(&headlines));
         let path = workspace_root().join(PAGE);
         let page = replace_report(&fs::read_to_string(&path)?, &report);
         fs::write(
