@@ -1,5 +1,5 @@
 # gpu.yaml with the weights and vLLM's compile cache on each node's local disk. See
-# docs/tasks/local-caches.md. Not tested with a real engine.
+# docs/tasks/vllm.md. Not tested with a real engine.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:
