@@ -12,6 +12,10 @@
 //!
 //! `max_unavailable` builds the patch for a rollout that is already waiting for capacity.
 //! [`restart`] decides whether a manifest starts a rollout.
+//!
+//! A `preStop` sleep is advised as a patch, and no API field makes the pod webhook add it. Such a
+//! field would need special cases for probes, sidecars, routers, urgent evictions and every
+//! recovery.
 
 mod annotation;
 mod capacity;

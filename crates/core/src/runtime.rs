@@ -5,6 +5,11 @@
 //! design.
 //!
 //! A `now` of type [`Duration`](std::time::Duration) is monotonic time since the process started.
+//!
+//! lws uses the watches of kube, but not its `Controller` and `Recorder`. A `Controller` skips
+//! deleted objects, does not wait for its own writes, is not fair between namespaces, and cannot be
+//! simulated step by step. With those types, lws would also lose its bounds on memory and its rate
+//! limits.
 
 mod driver;
 mod errors;

@@ -26,6 +26,9 @@
 //! - `snapshot`, `context`, `failure` and `steps` contain shared types and helpers.
 //!
 //! See `docs/design/failure-handling.md`.
+//!
+//! A failed group gets new pods instead of restarted containers. A restart in place would only keep
+//! files such as model weights, which a cache on a volume keeps too.
 
 mod blame;
 mod children;

@@ -7,6 +7,11 @@
 //! A reconcile has three pure stages: [`observe`] takes a snapshot from the cache, [`plan()`]
 //! returns the writes, and [`plan_status`] derives the status and cleanup from their outcome.
 //!
+//! Each `groupIdentity` has its own rollout algorithm, because a partition and a Deployment have
+//! only the minimum of ready groups in common. The StatefulSet does not always use `OnDelete`,
+//! because an old group that fails during a rollout could then not be recreated on its old
+//! revision.
+//!
 //! # Reading order
 //!
 //! 1. `verdict` makes every decision of a reconcile, and `reconcile` turns them into writes.

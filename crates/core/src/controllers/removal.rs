@@ -9,6 +9,9 @@
 //! - The StatefulSet and ReplicaSet controllers delete leaders in rollouts and scale-downs.
 //! - With a `disruptionPolicy`, `disruption::eviction` evicts the leader in place of a worker.
 //! - A user or another controller can delete or evict it, like any pod.
+//!
+//! The deletions have no common limit. In a rollout, Kubernetes deletes most groups, and the groups
+//! that lws deletes to free nodes do not serve.
 
 #[cfg(test)]
 mod tests;

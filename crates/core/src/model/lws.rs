@@ -85,7 +85,7 @@ impl Lws {
     }
 
     /// Returns whether the status lists `revision` as *failing*: its groups were scheduled, but
-    /// fail to start. See `docs/design/failing-revisions.md`.
+    /// fail to start. See `docs/design/rollouts.md`.
     pub fn is_failing(&self, revision: &str) -> bool {
         self.failure_of(revision).is_some()
     }

@@ -11,6 +11,9 @@
 //!
 //! This module writes nothing. Rollouts, drains and the [capacity
 //! controller](crate::controllers::capacity) act on the answers. See `docs/design/capacity.md`.
+//!
+//! lws does not reserve a failed group's nodes for its replacement, because one tenant could then
+//! block the nodes of another. Pod priority solves most of that problem.
 
 pub(crate) mod node_pool;
 mod pool;

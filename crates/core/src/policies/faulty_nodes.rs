@@ -6,6 +6,10 @@
 //! a node that was part of all earlier failures, until the group starts. See
 //! `docs/design/capacity.md`.
 //!
+//! Pods do not prefer the nodes on which their set has served. The scheduler already prefers nodes
+//! that have the image, and a further preference would draw groups into racks that are too small.
+//! Checking for that would let one tenant's template stall every namespace.
+//!
 //! # Reading order
 //!
 //! 1. `ranking` decides which nodes are avoided, and in which order.

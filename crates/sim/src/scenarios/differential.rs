@@ -4,6 +4,20 @@
 //! Each [`Experiment`] runs with its policies, and again as the *control*: without extensions and
 //! without the order of starts. No capacity is added. So these scenarios need no idea of what
 //! should finish. The suite `incidents` has the absolute limits.
+//!
+//! # Margins
+//!
+//! An experiment fails if the policies raise a mean loss by more than 3 standard errors plus these
+//! margins:
+//!
+//! - `timing_margin`: 10 seconds for each group.
+//! - `exemption`: the losses that a policy causes by design.
+//! - `transfer`: what one team loses because the other gains it.
+//! - `Loss` and `experiment/outcome.rs`: the drains, rollouts and extra pods that may remain.
+//!
+//! `wasted_capacity` in that file fails without a comparison. These runs inject no faults into lws,
+//! and check only two invariants: no group is deleted again and again, and a rollout that is the
+//! only event keeps enough leaders Ready.
 
 mod examples;
 mod limit;
@@ -342,7 +356,7 @@ fn timing_margin(loss: Loss, experiment: &Experiment) -> f64 {
     }
 }
 
-/// Returns the intended differences. `docs/design/testing.md` lists the same ones.
+/// Returns the losses that a policy causes by design.
 fn exemption(loss: Loss, experiment: &Experiment) -> f64 {
     let termination = experiment.termination_seconds as i64;
     match loss {

@@ -1,7 +1,8 @@
 //! Two things at once: an [`Event`](cell::Event) meets a set in some [`State`].
 //!
 //! The expected result of a [`Cell`] follows from its nodes and images, and from no rule of lws.
-//! `docs/design/testing.md` describes what [`properties`] checks.
+//! [`properties`] lists the checks. No cell has a quota, gang scheduling, sub-roles or a node
+//! autoscaler.
 
 mod cell;
 mod examples;

@@ -8,6 +8,9 @@
 //! - [`replacement`]: which new leaders may be scheduled.
 //! - [`restart_counts`]: which restart counts new leaders inherit.
 //! - [`stopped`]: which revision is scaled while the rollout is paused or past its deadline.
+//!
+//! A rollout does not scale the ReplicaSets directly. Upstream's API requires a Deployment, and
+//! even a paused Deployment redistributes replicas between its ReplicaSets.
 
 pub(crate) mod baseline;
 mod min_ready;

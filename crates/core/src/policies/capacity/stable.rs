@@ -1,5 +1,5 @@
 //! Decides when the old revision gets priority for capacity, because the new revision is failing.
-//! See `docs/design/failing-revisions.md`.
+//! See `docs/design/rollouts.md`.
 
 use std::sync::Arc;
 

@@ -1,9 +1,8 @@
-//! The circumstances in which a policy is known to cause a loss. `docs/design/testing.md` lists the
-//! same.
+//! The circumstances in which a policy is known to cause a loss.
 //!
 //! That loss depends on where and when pods start, so a margin for it would be wide enough to hide
 //! a restart. Instead, the loss must stay within a [`Limit`], and the experiment must also pass
-//! without the circumstance.
+//! without the circumstance. Scripted experiments and pool upgrades get no such allowance.
 
 use super::Limit;
 use crate::actors::kubelet::GpuFault::HangsOnceReady;
@@ -15,22 +14,29 @@ use crate::scenarios::prelude::BROKEN;
 #[derive(Clone, Copy, Debug, strum::EnumIter)]
 pub enum TradeOff {
     /// A policy replaces a group at another moment, when other nodes are free. They can be cold.
+    /// The loss ends once the replacement has loaded the model.
     ColdNodes,
     /// A drain that waits returns its node later, while another group needs it.
+    /// The loss ends once the drain stops waiting and its node returns, or the user adds a node.
     LateReturn,
     /// A rollout ends a surge eviction that lacks nodes, or waits for a surge eviction and then
     /// meets another event. The control has already restarted the group.
+    /// The loss ends once the rollout finishes or is undone.
     RolloutDuringSurgeEviction,
     /// A drained old role takes back the nodes of new groups that are loading, because those may
     /// hang. If they were good, and the limits then retire that role, they have loaded in vain.
+    /// The loss ends once the new groups have loaded the model.
     DrainDuringFirstLoad,
     /// A drain restarts a group later, or not at all if it is cancelled. The restart of the control
     /// can cure a hang, or keep a group off a faulty node.
+    /// The loss lasts until the user deletes the hung group's leader, or cordons the faulty node.
     DrainBesideFault,
     /// A group that keeps hanging is ready for a while after each recreation, which lets a rollout
     /// go on. That of the control stops, and keeps its old groups.
+    /// The loss lasts until the user cordons the faulty node.
     RolloutBesideFault,
     /// A pending group takes the nodes of the neighbor, and gains nothing because it never loads.
+    /// The loss lasts until the user undoes or fixes the rollout.
     BrokenGroupBesideNeighbor,
 }
 

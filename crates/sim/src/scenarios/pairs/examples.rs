@@ -123,6 +123,7 @@ pub fn scenarios() -> Vec<Scenario> {
                 ])
             },
         ),
+        // A failing revision must be tried again, or this rollout never finishes.
         (
             "rollout_goes_on_once_its_image_is_pushed",
             experiment(&[
@@ -155,6 +156,8 @@ pub fn scenarios() -> Vec<Scenario> {
             "fix_replaces_a_surge_group_that_cannot_start",
             experiment(&[(0, gone("v1")), (10, Drain(0, None)), (100, Rollout("v2"))]),
         ),
+        // If any new revision could take the nodes of a failing old group, a bad rollout would
+        // replace that group permanently.
         (
             "old_group_outlasts_an_outage_of_its_registry",
             Example {
@@ -225,6 +228,8 @@ pub fn scenarios() -> Vec<Scenario> {
                 ])
             },
         ),
+        // If every load beyond `waitForReplacementSeconds` were a failure, the drain would delete a
+        // good group that is almost ready.
         (
             "slow_load_is_not_interrupted_for_a_drain",
             Example {
@@ -233,6 +238,7 @@ pub fn scenarios() -> Vec<Scenario> {
                 ..experiment(&[(10, Rollout("v2")), (WAIT + 60, Drain(0, None))])
             },
         ),
+        // If every early scale-up went to the old revision, the added groups would load twice.
         (
             "good_rollout_is_scaled_during_its_first_load",
             Example {
@@ -326,6 +332,7 @@ fn failing_old_revision() -> Vec<(&'static str, Example)> {
         }
     };
     vec![
+        // If a failing new revision always lost its nodes, the broken old one would get them.
         (
             "fix_outlasts_an_outage_of_its_registry",
             fix_without_its_image(&[Shape::OneGroup], &[]),
@@ -346,10 +353,12 @@ fn failing_old_revision() -> Vec<(&'static str, Example)> {
             "old_group_fails_two_starts_during_a_hang",
             beside_a_hang(0, 2, Capacity::EachRole),
         ),
+        // If a failing old revision never had priority, the hanging groups would keep its nodes.
         (
             "old_group_fails_two_starts_during_a_hang_on_a_full_pool",
             beside_a_hang(0, 2, Capacity::None),
         ),
+        // If the old revision always had priority, it would keep taking the nodes of the fix.
         (
             "crashing_old_role_does_not_take_the_nodes_of_its_fix",
             Example {

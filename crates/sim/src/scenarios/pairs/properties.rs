@@ -1,4 +1,17 @@
 //! The limits that each property sets for a cell, or `None` where it does not apply.
+//!
+//! 1. **Planned work causes no downtime**, if one more group of each role fits.
+//! 2. **The model recovers by itself**, if its groups still fit. It may be down for one start plus
+//!    `schedulingDeadlineSeconds`, and longer in the cases that `recovery` lists.
+//! 3. **The model serves after a rollback or a fix**, within one start per role plus
+//!    `schedulingDeadlineSeconds`, if the new groups can get nodes. Otherwise a DisaggregatedSet
+//!    may wait for the user, which `remedy` checks.
+//! 4. **The groups of a scale-up serve after one start**, if there is free capacity.
+//! 5. **The recommended policies cost no serving time**, apart from the margins and trade-offs of
+//!    the differential test.
+//!
+//! One start takes 4 minutes: 2 to free nodes, and 2 to load the model. Properties 1, 2 and 4 need
+//! the annotation for a cluster with free capacity, and an old image that still starts.
 
 use std::collections::{BTreeMap, BTreeSet};
 

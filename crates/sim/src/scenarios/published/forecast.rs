@@ -1,6 +1,9 @@
 //! Checks that the forecast of `kubectl lws forecast` comes true for the published manifests.
 //!
 //! Each cell plays one event. The forecast is made from the objects as they were before it.
+//!
+//! Quotas, upstream, `--node` and pods without a readiness probe are left to the end-to-end tests
+//! in `plugin_forecast.rs`. No test compares the predictions for upstream with a running upstream.
 
 use jiff::SignedDuration;
 use lws_api::names::annotation::OVERRIDES;
