@@ -9711,6 +9711,41 @@ spec:
                 format: int32
                 maximum: 2147483647
                 type: integer
+              record:
+                description: What the controller last observed (alpha extension).
+                  It is internal, so automation should read the conditions.
+                properties:
+                  availabilityTime:
+                    description: Time at which available last changed. Absent until
+                      the set has been available.
+                    format: date-time
+                    type: string
+                  available:
+                    default: false
+                    description: Whether the desired groups are available.
+                    type: boolean
+                  overQuotaTime:
+                    description: Time since which a LeaderWorkerSet has lacked quota,
+                      or the ResourceClaim of a pod.
+                    format: date-time
+                    type: string
+                  phase:
+                    default: Unknown
+                    description: Phase of the rollout.
+                    type: string
+                  surgeEviction:
+                    default: false
+                    description: Whether the set is replacing a group for an eviction.
+                    type: boolean
+                  updateStartTime:
+                    description: Time since which a LeaderWorkerSet has had groups
+                      that its rollout must replace.
+                    format: date-time
+                    type: string
+                  writeFailure:
+                    description: Why an object of a LeaderWorkerSet cannot be written.
+                    type: string
+                type: object
               roleStatuses:
                 description: One entry for each role, in spec order.
                 items:
@@ -19338,6 +19373,41 @@ spec:
                     maximum: 2147483647
                     type: integer
                 type: object
+              record:
+                description: What the controller last observed (alpha extension).
+                  It is internal, so automation should read the conditions.
+                properties:
+                  availabilityTime:
+                    description: Time at which available last changed. Absent until
+                      the set has been available.
+                    format: date-time
+                    type: string
+                  available:
+                    default: false
+                    description: Whether the desired groups are available.
+                    type: boolean
+                  overQuotaTime:
+                    description: Time since which a LeaderWorkerSet has lacked quota,
+                      or the ResourceClaim of a pod.
+                    format: date-time
+                    type: string
+                  phase:
+                    default: Unknown
+                    description: Phase of the rollout.
+                    type: string
+                  surgeEviction:
+                    default: false
+                    description: Whether the set is replacing a group for an eviction.
+                    type: boolean
+                  updateStartTime:
+                    description: Time since which a LeaderWorkerSet has had groups
+                      that its rollout must replace.
+                    format: date-time
+                    type: string
+                  writeFailure:
+                    description: Why an object of a LeaderWorkerSet cannot be written.
+                    type: string
+                type: object
               replicas:
                 description: Total number of groups.
                 format: int32
@@ -19410,6 +19480,18 @@ spec:
                 format: int32
                 maximum: 2147483647
                 type: integer
+              workingRevisions:
+                description: Former name of everAvailableRevisions, which the controller
+                  migrates.
+                items:
+                  type: string
+                maxItems: 10
+                type: array
+                x-kubernetes-list-type: atomic
+              yields:
+                description: Former name of reclaims, which the controller migrates.
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
             type: object
         type: object
         x-kubernetes-validations:

@@ -3,16 +3,15 @@
 //! Command-line flags override its values.
 
 mod decode;
-mod duration;
 mod gates;
 mod validate;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-pub use duration::{GoDuration, InvalidDuration};
 pub use gates::{FeatureGates, GATES, InvalidGates, parse as parse_feature_gates};
 use lws_core::model::FieldError;
+pub use lws_core::model::GoDuration;
 use serde::{Deserialize, Serialize};
 use validator::Validate;
 

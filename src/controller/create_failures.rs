@@ -16,7 +16,6 @@ use lws_core::cache::Triggers;
 use lws_core::controllers::leaderworkerset::{CreateFailure, LwsSnapshot, MissingPods};
 use lws_core::model::{Kind, ObjectKey, Uid};
 use lws_core::runtime::error_chain;
-use lws_core::status::conditions::{REPLICA_FAILURE, find_true};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::time::{Instant, timeout, timeout_at};
@@ -107,7 +106,7 @@ impl CreateFailures {
             refresh: None,
             was_failing: false,
         });
-        if is_first && find_true(&lws.status.conditions, REPLICA_FAILURE).is_some() {
+        if is_first && lws.has_failed_write() {
             // The status reports a failure that is not in memory, so the manager has restarted.
             // List the events now instead of in the background, or the status update would clear
             // the `ReplicaFailure` condition.

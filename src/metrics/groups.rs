@@ -14,7 +14,7 @@ use jiff::{SignedDuration, Timestamp};
 use lws_api::failure::RecentFailure;
 use lws_core::cache::Cache;
 use lws_core::controllers::group::GroupSnapshot;
-use lws_core::model::{GroupView, Kind, Lws, Members, ObjectKey, Pod, Uid};
+use lws_core::model::{Group, GroupView, Kind, Lws, ObjectKey, Pod, Uid};
 use lws_webhook::Registrar;
 use parking_lot::Mutex;
 use prometheus::{Histogram, HistogramOpts, HistogramVec, IntCounterVec, Registry, Result};
@@ -200,22 +200,17 @@ impl GroupMetrics {
             .creation_timestamp
             .filter(|time| state.is_since_election(*time));
 
+        let workers = snapshot.workers.iter();
+        let workers = workers.filter(|pod| view.has_worker_name(pod) && !pod.meta.is_terminating());
+        let observed = Group::of_pods(lws, leader.clone(), workers.cloned().collect());
         if group.placed_at.is_none() {
-            let workers = snapshot
-                .workers
-                .iter()
-                .filter(|pod| view.has_worker_name(pod) && !pod.meta.is_terminating());
-            let members = Members {
-                leader: leader.clone(),
-                workers: workers.cloned().collect(),
-            };
-            group.placed_at = members.placed_at();
+            group.placed_at = observed.placed_at();
             if let (Some(created), Some(placed)) = (created, group.placed_at) {
                 state.record(&self.scheduling, lws, seconds(created, placed));
             }
         }
 
-        let serves = view.health(view.is_ready()).is_serving();
+        let serves = observed.health().is_serving();
         if serves && !group.has_served && !group.has_failed {
             if let (Some(created), Some(placed)) = (created, group.placed_at) {
                 self.startups.observe(seconds(created, now));

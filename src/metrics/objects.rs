@@ -7,14 +7,16 @@ use std::time::Duration;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_core::cache::Cache;
+use lws_core::controllers::counted_recreations;
 use lws_core::model::{Kind, ObjectKey};
+use lws_core::plan::Intervention;
 use lws_core::runtime::Runtime;
 use lws_core::status::progress::DEADLINE_EXCEEDED;
 use lws_webhook::Registrar;
 use prometheus::proto::MetricFamily;
 use prometheus::{Registry, Result};
 
-use super::progress::{Counter, Progress, RECREATION_LABELS};
+use super::progress::Progress;
 use super::serving;
 use crate::runtime::{SharedRuntime, Watched};
 
@@ -121,19 +123,18 @@ fn export_restarts(register: Registrar<'_>, progress: &Progress, keys: &Keys) ->
         "Groups exhausted by maxGroupRestarts or a FailGroup rule",
         OBJECT_LABELS,
     )?;
+    let all_recreations = counted_recreations();
     for key in keys {
         let (namespace, name) = (&*key.namespace, &*key.name);
         // Exported at zero, so that `increase()` sees the first event.
         let backoffs = backoffs.with_label_values(&[namespace, name]);
         let exhaustions = exhaustions.with_label_values(&[namespace, name]);
-        for (reason, cause) in RECREATION_LABELS {
-            recreations.with_label_values(&[namespace, name, reason, cause]);
-        }
-        for (counter, count) in progress.counters(key) {
+        let zeros = all_recreations.iter().map(|it| (*it, 0));
+        for (counter, count) in zeros.chain(progress.counters(key)) {
             match counter {
-                Counter::Backoffs => backoffs.inc_by(count),
-                Counter::Exhaustions => exhaustions.inc_by(count),
-                Counter::Recreations { reason, cause } => {
+                Intervention::Backoff => backoffs.inc_by(count),
+                Intervention::Exhaustion => exhaustions.inc_by(count),
+                Intervention::Recreation { reason, cause } => {
                     let labels = [namespace, name, reason, cause];
                     recreations.with_label_values(&labels).inc_by(count);
                 }

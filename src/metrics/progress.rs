@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_core::model::{Kind, ObjectKey, Uid};
 use lws_core::plan::outcome::Outcome;
-use lws_core::plan::{Intervention, Plan, PodFailureKind};
+use lws_core::plan::{Intervention, Plan};
 use lws_core::runtime::{Controller, Planned, Reconcile};
 use lws_core::status::conditions::find_true;
 use lws_webhook::Registrar;
@@ -19,65 +19,6 @@ use super::groups::{GroupMetrics, SetView};
 
 /// Maximum number of slices per DisaggregatedSet that get a series.
 const MAX_SLICES: u32 = 256;
-
-/// The `reason` and `cause` of every [`Counter::Recreations`].
-pub(super) const RECREATION_LABELS: [(&str, &str); 11] = [
-    ("NodeLost", "node_lost"),
-    ("PodRestart", "backoff_ended"),
-    ("PodRestart", "container_restarted"),
-    ("PodRestart", "pod_deleted"),
-    ("PodRestart", "pod_disrupted"),
-    ("PodRestart", "pod_over"),
-    ("PodRestart", "startup_deadline"),
-    ("PodRestart", "unready_deadline"),
-    ("Reclaim", "competitor"),
-    ("Reclaim", "domain_too_small"),
-    ("UpgradeSplit", "gang_split"),
-];
-
-/// A counter of the actions taken on the failed groups of one LeaderWorkerSet.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Counter {
-    /// Recreations that the restart backoff delayed.
-    Backoffs,
-    /// Counts groups that lws stopped recreating, because of `maxGroupRestarts` or a `FailGroup`
-    /// rule.
-    Exhaustions,
-    /// Counts recreated groups. `docs/reference/metrics.md` lists the values of `reason` and
-    /// `cause`.
-    Recreations {
-        reason: &'static str,
-        cause: &'static str,
-    },
-}
-
-impl Counter {
-    /// Returns the counter for an action that lws took on a failed group.
-    fn new(intervention: &Intervention) -> Self {
-        let (reason, cause) = match intervention {
-            Intervention::Backoff => return Self::Backoffs,
-            Intervention::Exhaustion => return Self::Exhaustions,
-            Intervention::RecreationOfSplitGang => ("UpgradeSplit", "gang_split"),
-            Intervention::ReclaimForCompetitor => ("Reclaim", "competitor"),
-            Intervention::ReclaimForOtherDomain => ("Reclaim", "domain_too_small"),
-            Intervention::RecreationAfterNodeLoss => ("NodeLost", "node_lost"),
-            Intervention::RecreationAfterFailure(kind)
-            | Intervention::RecreationAfterLeaderExit(kind) => {
-                let cause = match kind {
-                    PodFailureKind::Restarted => "container_restarted",
-                    PodFailureKind::StartupDeadline => "startup_deadline",
-                    PodFailureKind::UnreadyDeadline => "unready_deadline",
-                    PodFailureKind::Disrupted(_) => "pod_disrupted",
-                    PodFailureKind::Deleted | PodFailureKind::WorkerLost => "pod_deleted",
-                    PodFailureKind::Terminated => "pod_over",
-                    PodFailureKind::BackoffEnded => "backoff_ended",
-                };
-                ("PodRestart", cause)
-            }
-        };
-        Self::Recreations { reason, cause }
-    }
-}
 
 /// Lifecycle metrics, and the state needed to detect transitions between reconciles.
 pub struct Progress {
@@ -92,7 +33,7 @@ struct State {
     /// Start times of rollouts in progress, by kind and object.
     rolling: BTreeMap<(&'static str, ObjectKey), Timestamp>,
     /// Counter values by LeaderWorkerSet.
-    counters: BTreeMap<ObjectKey, BTreeMap<Counter, u64>>,
+    counters: BTreeMap<ObjectKey, BTreeMap<Intervention, u64>>,
     /// The leader UID and action that were last counted for each group, so that a repeated write
     /// counts once.
     counted: BTreeMap<ObjectKey, (Uid, Discriminant<Intervention>)>,
@@ -244,7 +185,7 @@ impl Progress {
             .observe(now.duration_since(since).as_secs_f64().max(0.0));
     }
 
-    /// Increments the [`Counter`] of each successful write in the reconcile of a group of `lws`.
+    /// Increments the counter of each successful write in the reconcile of a group of `lws`.
     fn record_group_writes(
         &self,
         lws: &ObjectKey,
@@ -265,13 +206,13 @@ impl Progress {
             let last_counted = state.counted.insert(leader.clone(), action.clone());
             if last_counted != Some(action) {
                 let counters = state.counters.entry(lws.clone()).or_default();
-                *counters.entry(Counter::new(intervention)).or_default() += 1;
+                *counters.entry(*intervention).or_default() += 1;
             }
         }
     }
 
     /// Returns the counters of a LeaderWorkerSet.
-    pub(super) fn counters(&self, lws: &ObjectKey) -> BTreeMap<Counter, u64> {
+    pub(super) fn counters(&self, lws: &ObjectKey) -> BTreeMap<Intervention, u64> {
         self.state
             .lock()
             .counters
@@ -291,7 +232,7 @@ impl Progress {
 mod tests {
     use lws_core::model::Target;
     use lws_core::plan::outcome::StepResult;
-    use lws_core::plan::{Intent, Precondition, Propagation, Step};
+    use lws_core::plan::{Intent, Precondition, Propagation, Reason, Step};
 
     use super::*;
 
@@ -308,43 +249,36 @@ mod tests {
 
     #[test]
     fn every_recreation_has_a_zero_sample() {
-        let kinds = [
-            PodFailureKind::Restarted,
-            PodFailureKind::StartupDeadline,
-            PodFailureKind::UnreadyDeadline,
-            PodFailureKind::Disrupted("Evicted".into()),
-            PodFailureKind::Deleted,
-            PodFailureKind::Terminated,
-            PodFailureKind::BackoffEnded,
-        ];
-        let mut counters: Vec<_> = kinds
-            .map(Intervention::RecreationAfterFailure)
-            .iter()
-            .chain(&[
-                Intervention::RecreationAfterNodeLoss,
-                Intervention::RecreationOfSplitGang,
-                Intervention::ReclaimForCompetitor,
-                Intervention::ReclaimForOtherDomain,
-            ])
-            .map(Counter::new)
-            .collect();
-        counters.sort();
-        let exported =
-            RECREATION_LABELS.map(|(reason, cause)| Counter::Recreations { reason, cause });
-        assert_eq!(counters, exported);
+        let labels = lws_core::controllers::counted_recreations()
+            .into_iter()
+            .map(|it| match it {
+                Intervention::Recreation { reason, cause } => format!("{reason}/{cause}"),
+                other => panic!("{other:?}"),
+            });
+        assert_eq!(
+            Vec::from_iter(labels).join(" "),
+            "NodeLost/node_lost PodRestart/backoff_ended PodRestart/container_restarted \
+             PodRestart/pod_deleted PodRestart/pod_disrupted PodRestart/pod_over \
+             PodRestart/startup_deadline PodRestart/unready_deadline Reclaim/competitor \
+             Reclaim/domain_too_small UpgradeSplit/gang_split"
+        );
     }
 
     #[test]
     fn counts_successful_writes_once_per_leader() {
         let progress = Progress::register(&Registry::new()).unwrap();
         let lws = ObjectKey::new("ns", "x");
+        let split = Intervention::Recreation {
+            reason: "UpgradeSplit",
+            cause: "gang_split",
+        };
         for (leader_uid, intervention, succeeded) in [
             ("a", Intervention::Backoff, true),
             ("a", Intervention::Exhaustion, true),
             ("a", Intervention::Exhaustion, true),
             ("b", Intervention::Exhaustion, true),
             ("c", Intervention::Exhaustion, false),
-            ("d", Intervention::RecreationOfSplitGang, true),
+            ("d", split, true),
         ] {
             let (leader, leader_uid) = (lws.sibling("x-0"), Uid::from(leader_uid));
             let intent = Intent::Delete {
@@ -357,7 +291,7 @@ mod tests {
                 grace_period_seconds: None,
             };
             let plan = Plan {
-                steps: vec![Step::intervene(intervention, intent)],
+                steps: vec![Step::new(Reason::GroupFailed, intent).counted_as(intervention)],
                 ..Plan::default()
             };
             let result = if succeeded {
@@ -371,13 +305,9 @@ mod tests {
             };
             progress.record_group_writes(&lws, &leader, &leader_uid, &plan, &outcome);
         }
-        let split = Counter::Recreations {
-            reason: "UpgradeSplit",
-            cause: "gang_split",
-        };
         let expected = [
-            (Counter::Backoffs, 1),
-            (Counter::Exhaustions, 2),
+            (Intervention::Backoff, 1),
+            (Intervention::Exhaustion, 2),
             (split, 1),
         ];
         assert_eq!(progress.counters(&lws), expected.into());

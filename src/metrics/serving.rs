@@ -8,7 +8,7 @@ use lws_api::names::ds_label;
 use lws_core::cache::{Cache, Triggers};
 use lws_core::model::serving::scarcest_role;
 use lws_core::model::state::replacements::Cause;
-use lws_core::model::{Ds, GroupView, Kind, Lws, Members, Meta, ObjectKey, Pod};
+use lws_core::model::{Ds, Group, Kind, Lws, Meta, ObjectKey, Pod};
 use lws_core::policies::disruption::budget::DISRUPTION_PROTECTED;
 use lws_core::status::conditions::{NODE_LOST, SURGE_EVICTION, find_true};
 use lws_webhook::Registrar;
@@ -126,12 +126,12 @@ impl Unused {
         self.replacements_without_capacity += replacements_without_capacity(lws, cache);
         for key in cache.groups_of(lws.key()) {
             let leader = cache.pod(key).filter(|pod| pod.is_leader());
-            if leader.is_some_and(|leader| serves(leader, cache)) {
+            if leader.is_some_and(|leader| cache.is_serving(lws, leader)) {
                 continue;
             }
             // Include workers whose leader is gone, because they still hold their accelerators.
             let workers = cache
-                .group(key)
+                .cached_group(key)
                 .into_iter()
                 .flat_map(|it| it.workers(cache));
             let mut pods: Vec<Arc<Pod>> = leader.into_iter().chain(workers).cloned().collect();
@@ -143,10 +143,7 @@ impl Unused {
             if let Some((leader, workers)) = pods.split_first()
                 && leader.is_leader()
             {
-                let group = Members {
-                    leader: leader.clone(),
-                    workers: workers.to_vec(),
-                };
+                let group = Group::of_pods(lws, leader.clone(), workers.to_vec());
                 self.partially_scheduled_groups += i64::from(group.is_partially_scheduled(lws));
             }
         }
@@ -164,14 +161,6 @@ fn replacements_without_capacity(lws: &Lws, cache: &Cache) -> i64 {
         // An entry outlasts the eviction of a Hash group.
         .map(|leader| i64::from(!leader.meta.is_terminating()))
         .sum()
-}
-
-fn serves(leader: &Pod, cache: &Cache) -> bool {
-    let sts = cache
-        .worker_sts_of(leader)
-        .map(|sts| cache.with_ready_workers(sts));
-    let group = GroupView::new(leader, sts.as_deref());
-    group.health(group.is_ready()).is_serving()
 }
 
 struct Gauges {

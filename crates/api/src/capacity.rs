@@ -160,7 +160,7 @@ pub struct ReclaimStatus {
     #[serde(skip_serializing_if = "is_zero")]
     pub unsuccessful_rounds: i32,
     /// Time at which the last round (a series of deletions to free capacity) ended.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none", alias = "releaseTime")]
     pub round_end_time: Option<Time>,
     /// Topology domains that were too small for a group that must fit in one domain. The
     /// replacement group prefers other domains.

@@ -19,6 +19,7 @@ use crate::dry_run::DryRunFailure;
 use crate::leaderworkerset::LeaderWorkerSetSpec;
 use crate::packed::Packed;
 use crate::progress::RolloutProgress;
+use crate::record::StatusRecord;
 use crate::schema::{conditions, empty_as_absent, is_zero, remove_description, rules};
 
 /// The maximum number of roles in a DisaggregatedSet.
@@ -519,6 +520,10 @@ pub struct DisaggregatedSetStatus {
     /// failed group's leader (alpha extension).
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub node_failures: BTreeMap<String, NodeFailure>,
+    /// What the controller last observed (alpha extension). It is internal, so automation should
+    /// read the conditions.
+    #[serde(skip_serializing_if = "StatusRecord::is_unknown")]
+    pub record: StatusRecord,
     /// Conditions of type Available, Progressing, SubRolesAssigned, MinimumReplicasAvailable (newer
     /// than upstream v1.0.0), Reconciling, Stalled, Paused, ReplicaFailure, DisruptionProtected,
     /// SurgeEviction, NodeLost, PodsFailing, PodsStuck, RecreationDelayed and UnsupportedFields.

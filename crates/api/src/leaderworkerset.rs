@@ -35,8 +35,9 @@ use crate::failure::{FailingRevision, FailurePolicy, MAX_RECENT_FAILURES, Recent
 use crate::names::annotation::{EXCLUSIVE_TOPOLOGY, SUBGROUP_EXCLUSIVE_TOPOLOGY};
 use crate::placement::GroupPlacement;
 use crate::progress::RolloutProgress;
+use crate::record::StatusRecord;
 pub use crate::scheduling::*;
-use crate::schema::{conditions, empty_as_absent, is_zero, remove_description};
+use crate::schema::{any_object, conditions, empty_as_absent, is_zero, remove_description};
 use crate::template::{ClaimTemplate, PodTemplate};
 
 /// The maximum of `spec.replicas`.
@@ -758,6 +759,18 @@ pub struct LeaderWorkerSetStatus {
     /// capacityPolicy.schedulingDeadlineSeconds (alpha extension).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reclaims: Option<ReclaimStatus>,
+    /// What the controller last observed (alpha extension). It is internal, so automation should
+    /// read the conditions.
+    #[serde(skip_serializing_if = "StatusRecord::is_unknown")]
+    pub record: StatusRecord,
+    /// Former name of everAvailableRevisions, which the controller migrates.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = MAX_EVER_AVAILABLE_REVISIONS), extend("x-kubernetes-list-type" = "atomic"))]
+    pub working_revisions: Vec<String>,
+    /// Former name of reclaims, which the controller migrates.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "any_object")]
+    pub yields: Option<ReclaimStatus>,
 }
 
 #[cfg(test)]

@@ -19,6 +19,7 @@ pub mod names;
 pub mod packed;
 pub mod placement;
 pub mod progress;
+pub mod record;
 pub mod rolescaler;
 pub mod scheduling;
 mod schema;

@@ -51,9 +51,9 @@ use self::scheduling::Gangs;
 pub use self::scheduling::{PodGroups, PriorityClasses};
 pub use self::triggers::Triggers;
 use crate::model::{
-    ControllerRef, Deployment, Ds, GroupView, Kind, Lws, Members, Meta, Node, ObjectKey, Pod,
-    ReplicaSet, Revision, RoleScaler, Service, StatefulSet, Target, Uid, VolumeClaim, membership,
-    resource_version,
+    ControllerRef, Deployment, Ds, Group, GroupView, Health, IgnoredContainers, Kind, Lws, Meta,
+    Node, ObjectKey, Pod, ReplicaSet, Revision, RoleScaler, Service, StatefulSet, Target, Uid,
+    VolumeClaim, membership, resource_version,
 };
 use crate::plan::outcome::{Expectation, Written};
 
@@ -152,12 +152,21 @@ impl Cache {
             .collect()
     }
 
-    /// Returns a leader with the workers that it owns.
-    pub fn members(&self, leader: &Arc<Pod>) -> Members {
-        Members {
+    /// Returns the group of `leader`, with the workers that it owns.
+    pub fn group(&self, leader: &Arc<Pod>) -> Group {
+        Group {
             leader: leader.clone(),
             workers: self.workers_of(self.group_view(leader)),
+            is_ready: self.is_group_ready(leader),
         }
+    }
+
+    /// Returns whether the group of `leader` [is serving](Health::of_pods), as evictions, budgets
+    /// and metrics count it.
+    pub fn is_serving(&self, lws: &Lws, leader: &Pod) -> bool {
+        let pods = self.pods_with_index(lws.key(), leader.meta.label(label::GROUP_INDEX));
+        let members = pods.map(Arc::as_ref).filter(|pod| self.is_member(lws, pod));
+        Health::of_pods(leader, members, &IgnoredContainers::of_set(lws)).is_serving()
     }
 
     /// Returns the metadata of the workload that runs the leaders: a StatefulSet for Ordinal
@@ -310,7 +319,7 @@ impl Cache {
 
     /// Returns the group whose leader pod has this key, if the cache has any existing or recently
     /// deleted pod of that group.
-    pub fn group(&self, leader: &ObjectKey) -> Option<&CachedGroup> {
+    pub fn cached_group(&self, leader: &ObjectKey) -> Option<&CachedGroup> {
         self.pods.groups.get(leader)
     }
 

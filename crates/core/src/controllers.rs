@@ -19,3 +19,5 @@ mod removal;
 mod stored_revisions;
 #[cfg(test)]
 mod tests;
+
+pub use self::removal::counted_recreations;

@@ -18,7 +18,7 @@
 //! | [`gang_scheduling`] | Upstream's API | The objects for a gang scheduler |
 //! | [`admission`] | Upstream's API | Defaulting, validation and pod mutation |
 //! | [`controllers`] | Upstream's API | From a snapshot to a plan and a status, without `admission` |
-//! | [`forecast`] | The kubectl plugin | How a drain, a rollout or a failure would affect a set |
+//! | [`restart`] | The kubectl plugin | Whether applying a manifest starts a rollout |
 //! | [`runtime`] | Shared | Work queues, the reconcile driver and leader election |
 //!
 //! `ARCHITECTURE.md` gives a reading path, and lists the places where each policy attaches.
@@ -28,12 +28,12 @@
 pub mod admission;
 pub mod cache;
 pub mod controllers;
-pub mod forecast;
 pub mod gang_scheduling;
 pub mod model;
 pub mod plan;
 pub mod policies;
 pub mod resources;
+pub mod restart;
 mod revision;
 pub mod runtime;
 pub mod status;

@@ -10,6 +10,7 @@ mod gang;
 mod group;
 mod lws;
 mod meta;
+mod migrations;
 mod node;
 mod pod;
 mod revision;
@@ -38,16 +39,16 @@ pub use gang::{
 };
 pub use group::ignored_containers::IgnoredContainers;
 pub use group::{
-    GroupView, Health, Members, Placement, availability, identity, membership, recovery,
+    Group, GroupView, Health, Placement, availability, identity, membership, recovery,
 };
-pub use lws::{CLAIM_MISSING, Lws, QUOTA_EXCEEDED, REPLICA_FAILURE, SURGE_EVICTION};
+pub use lws::Lws;
 pub(crate) use meta::FOREGROUND_FINALIZER;
 pub use meta::creator::Creator;
 pub use meta::kind::Kind;
 pub use meta::target::Target;
 pub use meta::{ControllerRef, Meta, ObjectKey, Uid, is_tool_key};
 pub(crate) use node::DRAIN_TAINTS;
-pub(crate) use node::filter::{MAX_CONSTRAINT_BYTES, NodeFilter};
+pub use node::filter::{MAX_CONSTRAINT_BYTES, NodeFilter};
 pub use node::{Node, NodeState, NodeTaint};
 pub use pod::blocked_container::{BlockedContainer, ContainerFault};
 pub use pod::cause::{AwaitedClaim, Cause, SCHEDULER_REPORT};
@@ -60,11 +61,14 @@ pub use pod::{Phase, Pod, Restart};
 pub use revision::{Revision, is_rollback, was_applied_after_failure, was_rolled_back};
 pub use service::Service;
 pub use values::compact::{CompactList, CompactMap};
+pub use values::duration::{GoDuration, InvalidDuration};
 pub use values::field_error::{ErrorList, FieldError, FieldErrorType};
 pub(crate) use values::int_or_percent::{IntOrPercent, Round};
 pub use values::json;
-pub(crate) use values::quantity::Quantity;
-pub(crate) use values::{clock, numbers, resource_version};
+pub use values::numbers;
+pub use values::quantity::Quantity;
+pub use values::timers::Timers;
+pub(crate) use values::{clock, resource_version};
 pub use volume_claim::VolumeClaim;
 pub use workload::deployment::{Deployment, DeploymentStatus, ReplicaSet};
 pub use workload::stateful_set::{StatefulSet, StatefulSetStatus};

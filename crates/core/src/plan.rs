@@ -24,7 +24,8 @@ mod step;
 
 use std::time::Duration;
 
-pub use self::cause::{PodFailureCause, PodFailureKind};
+pub(crate) use self::cause::NODE_LOST;
+pub use self::cause::{FailureKind, PodFailureCause};
 use self::denial::ApiDenial;
 use self::events::Event;
 pub use self::intent::{Intent, OnAlreadyExists, Precondition, Propagation, Subresource};
@@ -53,11 +54,9 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Requests another reconcile after at most `delay`.
-    pub(crate) fn requeue(&mut self, delay: Duration) {
-        if self.requeue_after.is_none_or(|earlier| delay < earlier) {
-            self.requeue_after = Some(delay);
-        }
+    /// Requests another reconcile after at most `delay`, if there is one.
+    pub(crate) fn requeue(&mut self, delay: impl Into<Option<Duration>>) {
+        self.requeue_after = self.requeue_after.into_iter().chain(delay.into()).min();
     }
 
     /// Returns whether the plan has no writes, events, errors or warnings. This is used only to

@@ -13,7 +13,7 @@ pub mod leader_deployment;
 pub mod leader_sts;
 pub mod leader_template;
 mod pod_template;
-pub(crate) mod requests;
+pub mod requests;
 pub mod revision;
 pub mod role_scaler;
 pub mod service;

@@ -7,6 +7,7 @@ pub mod history;
 pub mod message;
 pub(crate) mod patch;
 pub mod progress;
+pub(crate) mod record;
 pub(crate) mod state;
 pub mod template_check;
 mod unsupported;

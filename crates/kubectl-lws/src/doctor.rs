@@ -27,7 +27,6 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 
-pub use self::installation::{is_manager_running, manager};
 use self::outcome::{Check, CheckStatus};
 use self::switch_back::Release;
 use crate::cluster::Connection;
@@ -46,7 +45,7 @@ Exits with 1 if a check fails. Changes nothing: webhooks are tested with dry run
 #[command(after_help = EXAMPLES)]
 pub struct Arguments {
     /// Namespace that the manager runs in.
-    #[arg(long, value_name = "NAMESPACE", default_value = installation::NAMESPACE)]
+    #[arg(long, value_name = "NAMESPACE", default_value = crate::manager::NAMESPACE)]
     system_namespace: String,
     /// Also list how switching back to this release of the upstream controller (v0.10 to v1.0.0)
     /// would affect each set, and what to do first.

@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
+use lws_core::model::GoDuration;
+
 /// Parses a non-negative duration in Go's format. As in kubectl, every value except 0 needs a unit.
 pub fn parse(text: &str) -> Result<Duration, String> {
-    match text.parse::<kube::core::Duration>() {
-        Ok(duration) if !text.is_empty() && !duration.is_negative() => Ok(duration.into()),
-        Ok(_) | Err(_) => Err("expected a duration such as 90s or 10m".to_owned()),
+    match text.parse() {
+        Ok(GoDuration(duration)) => Ok(duration),
+        Err(_) => Err("expected a duration such as 90s or 10m".to_owned()),
     }
 }

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use lws_api::names::annotation::OVERRIDES;
-use lws_core::forecast::{OVERRIDES_WITH_CAPACITY, OVERRIDES_WITHOUT_CAPACITY};
+use lws_forecast::{OVERRIDES_WITH_CAPACITY, OVERRIDES_WITHOUT_CAPACITY};
 use lws_sim::Cluster;
 use serde_json::{Value, json};
 
+use crate::admission::{self, AssumedConfig, Provider};
 use crate::cluster::Kind;
 use crate::manifest::{self, Manifest};
-use crate::validate::{self, AssumedConfig, Provider};
 
 const NAMESPACE: &str = "demo";
 
@@ -46,7 +46,7 @@ fn examples_are_valid() {
         let scheduler_provider = uses_gang_scheduling.then_some(Provider::Kubernetes);
         let assumed = AssumedConfig { scheduler_provider };
         for manifest in manifest::read(std::slice::from_ref(&file)).unwrap() {
-            let result = validate::validate(&manifest, None, assumed).unwrap();
+            let result = admission::validate(&manifest, None, assumed).unwrap();
             assert_eq!(result.denial, None, "{}", file.display());
             assert_eq!(result.warnings, Vec::<String>::new(), "{}", file.display());
         }
@@ -61,7 +61,7 @@ fn first_group(manifest: &Manifest) -> Vec<Value> {
             json!({"example.com/rack": "r1", "cloud.google.com/gke-nodepool": "p1"});
         cluster.apply(&node).unwrap();
     }
-    let mut lws = validate::mutated(manifest, None);
+    let mut lws = admission::mutated(manifest, None);
     lws["metadata"]["namespace"] = json!(NAMESPACE);
     lws["spec"]["replicas"] = json!(1);
     cluster.apply(&lws).unwrap();

@@ -1,32 +1,22 @@
 //! `kubectl lws forecast`: predicts the effect of a drain, a rollout, a crash and a lost node.
-//!
-//! [`fetch`] reads the cluster, and [`lws_core::forecast`] predicts. [`table`] formats one row per
-//! set, [`render`] the details of a set, and [`advice`] its remedies. `status` and `preview` end
-//! with a [`Section`] of the same output.
 
-mod advice;
-mod fetch;
-mod outcome;
-mod render;
 mod table;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
-use std::slice::from_ref;
 
 use anyhow::{Result, bail, ensure};
 use clap::ValueEnum;
-use lws_core::forecast::{self, Controller, Forecast, NoForecast, PatchTarget, Subject};
-use lws_core::model::json::str_at;
-use serde::Serialize;
-use serde_json::{Value, json};
+use lws_forecast::{Manager, NoForecast, PatchTarget};
+use serde_json::json;
 
-use self::fetch::{Patience, Reading};
-use crate::cluster::{Cluster, Connection, Kind};
+use crate::admission;
+use crate::cluster::{Cluster, Connection};
 use crate::manifest::{self, Manifest};
-use crate::names::{NameArg, ObjectName, parse_selector, qualify};
+use crate::names::{NameArg, parse_selector, qualify};
 use crate::output::{self, Colors, Format};
-use crate::validate;
+use crate::prediction::fetch::{self, Patience};
+use crate::prediction::{Entry, Prediction, Report, advice, render, subject};
 
 /// The exit code of `--node` if the drain would stop a model.
 const MODEL_STOPS: u8 = 2;
@@ -86,57 +76,6 @@ enum Target {
     Spec,
 }
 
-/// What is known about the controller that manages the sets.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
-enum Manager {
-    /// A manager of lws holds the Lease.
-    Running,
-    /// No Lease could be read, or no CRD is installed. The forecast assumes that lws runs.
-    AssumedRunning,
-    /// The Lease has expired.
-    Stopped,
-    /// Upstream's CRDs are installed.
-    Upstream,
-}
-
-impl From<Manager> for Controller {
-    fn from(manager: Manager) -> Self {
-        match manager {
-            Manager::Running | Manager::AssumedRunning => Self::Lws,
-            Manager::Stopped => Self::StoppedLws,
-            Manager::Upstream => Self::Upstream,
-        }
-    }
-}
-
-/// The result of the command. It defines the JSON and YAML output.
-#[derive(Serialize)]
-struct Report {
-    manager: Manager,
-    sets: Vec<Entry>,
-}
-
-/// A set and its forecast.
-#[derive(Clone, Debug, Serialize)]
-struct Entry {
-    kind: Kind,
-    namespace: String,
-    name: String,
-    /// Whether the forecast describes a stored set, as opposed to a manifest.
-    #[serde(skip)]
-    is_applied: bool,
-    #[serde(flatten)]
-    prediction: Prediction,
-}
-
-#[derive(Clone, Debug, Serialize)]
-#[serde(rename_all = "camelCase")]
-enum Prediction {
-    Forecast(Box<Forecast>),
-    NoForecast(NoForecast),
-}
-
 /// Prints the forecasts.
 pub async fn run(
     connection: &Connection,
@@ -153,7 +92,7 @@ pub async fn run(
     let mut sets = selected.clone();
     if !is_applied && reading.manager != Manager::Upstream {
         for set in &mut sets {
-            set.object = validate::mutated(set, None);
+            set.object = admission::mutated(set, None);
         }
     }
     let subjects = Vec::from_iter(sets.iter().map(|set| subject(set, is_applied, None)));
@@ -240,7 +179,7 @@ async fn select(
         files => manifest::read(files)?,
     };
     for manifest in &mut manifests {
-        if let Some(denial) = validate::certain_denial(manifest)? {
+        if let Some(denial) = admission::certain_denial(manifest)? {
             bail!(
                 "lws would deny {} {}: {denial}",
                 manifest.kind,
@@ -266,15 +205,6 @@ async fn select(
     fetch::sets(&cluster.client, namespace, selector).await
 }
 
-fn subject<'a>(set: &'a Manifest, is_applied: bool, rolls_from: Option<&'a Value>) -> Subject<'a> {
-    Subject {
-        kind: set.kind.into(),
-        object: &set.object,
-        is_applied,
-        rolls_from,
-    }
-}
-
 /// Formats the remedies of the report's only set as a JSON patch for its `source` object.
 fn patch(report: &Report, sources: &[Manifest], target: Option<Target>) -> Result<String> {
     let ([entry], [source]) = (report.sets.as_slice(), sources) else {
@@ -288,7 +218,7 @@ fn patch(report: &Report, sources: &[Manifest], target: Option<Target>) -> Resul
     let target = match target {
         Some(Target::Annotation) => PatchTarget::Annotation,
         Some(Target::Spec) => PatchTarget::Spec,
-        None => PatchTarget::for_set(&source.object, report.manager.into()),
+        None => PatchTarget::for_set(&source.object, report.manager),
     };
     advice::patch(forecast, &source.object, target, report.manager)
 }
@@ -305,166 +235,6 @@ fn drain_exit_code(affected: &[Entry], is_complete: bool) -> u8 {
         }
     }
     code
-}
-
-impl Report {
-    /// Makes the forecasts. `subjects` describes each of the `sets`.
-    fn new(
-        sets: &[Manifest],
-        subjects: &[Subject<'_>],
-        reading: &Reading,
-        drained: &[String],
-    ) -> Self {
-        let forecasts = forecast::forecast(subjects, &reading.cluster, drained);
-        let mut entries = Vec::new();
-        for ((set, subject), forecast) in sets.iter().zip(subjects).zip(forecasts) {
-            entries.push(Entry {
-                kind: set.kind,
-                namespace: set.namespace().unwrap_or_default().to_owned(),
-                name: set.name().to_owned(),
-                is_applied: subject.is_applied,
-                prediction: match forecast {
-                    Ok(forecast) => Prediction::Forecast(Box::new(forecast)),
-                    Err(reason) => Prediction::NoForecast(reason),
-                },
-            });
-        }
-        Self {
-            manager: reading.manager,
-            sets: entries,
-        }
-    }
-
-    /// Removes the sets that have no forecast for this reason.
-    fn omit(&mut self, reason: NoForecast) {
-        let is_omitted =
-            |it: &Entry| matches!(it.prediction, Prediction::NoForecast(it) if it == reason);
-        self.sets.retain(|it| !is_omitted(it));
-    }
-}
-
-impl Entry {
-    fn is(&self, set: &Manifest) -> bool {
-        (self.kind, self.name.as_str()) == (set.kind, set.name())
-            && self.namespace == str_at(&set.object, "/metadata/namespace")
-    }
-
-    /// Returns the arguments of kubectl that select the set, such as `lws/llm -n demo`, followed by
-    /// the connection `flags`.
-    fn target(&self, flags: &str) -> String {
-        match self.namespace.as_str() {
-            "" => format!("{}/{}{flags}", self.kind.short_name(), self.name),
-            namespace => ObjectName::new(self.kind, &self.name).to_args(namespace) + flags,
-        }
-    }
-}
-
-/// The forecast with which the output of `status` or `preview` ends.
-#[derive(Clone, Debug)]
-pub struct Section {
-    entry: Entry,
-    manager: Manager,
-    /// The connection flags that printed commands repeat.
-    flags: String,
-}
-
-impl Serialize for Section {
-    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        match &self.entry.prediction {
-            Prediction::Forecast(forecast) => forecast.serialize(serializer),
-            Prediction::NoForecast(_) => serializer.serialize_none(),
-        }
-    }
-}
-
-impl Section {
-    /// Makes the forecast for a stored set. Returns `None` if the set has no forecast, or if the
-    /// cluster cannot be read.
-    pub async fn for_stored(
-        connection: &Connection,
-        cluster: &Cluster,
-        name: &ObjectName,
-    ) -> Option<Self> {
-        let set = fetch::set(cluster, name).await.ok()?;
-        let reading = fetch::read(&cluster.client, from_ref(&set), Patience::Short)
-            .await
-            .ok()?;
-        Self::new(
-            &set,
-            subject(&set, true, None),
-            &reading,
-            connection.cluster_flags(),
-        )
-    }
-
-    /// Makes the forecast for a manifest after admission. `rolls_from` is the stored set that the
-    /// manifest would replace, if that starts a rollout.
-    pub async fn for_manifest(
-        connection: &Connection,
-        cluster: &Cluster,
-        set: &Manifest,
-        rolls_from: Option<&Value>,
-    ) -> Option<Self> {
-        let reading = fetch::read(&cluster.client, from_ref(set), Patience::Short).await;
-        let reading = reading.unwrap_or_else(|_| Reading::offline());
-        Self::new(
-            set,
-            subject(set, false, rolls_from),
-            &reading,
-            connection.cluster_flags(),
-        )
-    }
-
-    /// Like [`Self::for_manifest`], but without contacting a cluster.
-    pub fn offline(set: &Manifest, rolls_from: Option<&Value>) -> Option<Self> {
-        Self::new(
-            set,
-            subject(set, false, rolls_from),
-            &Reading::offline(),
-            String::new(),
-        )
-    }
-
-    fn new(set: &Manifest, subject: Subject<'_>, reading: &Reading, flags: String) -> Option<Self> {
-        let entry = Report::new(from_ref(set), &[subject], reading, &[])
-            .sets
-            .pop()?;
-        matches!(entry.prediction, Prediction::Forecast(_)).then_some(Self {
-            entry,
-            manager: reading.manager,
-            flags,
-        })
-    }
-}
-
-/// A report with an additional `forecast` key in JSON and YAML.
-#[derive(Serialize)]
-pub struct WithForecast<T> {
-    #[serde(flatten)]
-    pub report: T,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub forecast: Option<Section>,
-}
-
-impl<T> WithForecast<T> {
-    /// Appends the forecast to the `text` of the report, wrapped to `width` columns. A stored set
-    /// gets only the outcomes, and a manifest also the remedies.
-    pub fn render(&self, text: String, width: usize, colors: Colors) -> String {
-        let Some(Section {
-            entry,
-            manager,
-            flags,
-        }) = &self.forecast
-        else {
-            return text;
-        };
-        let render = if entry.is_applied {
-            render::summary
-        } else {
-            render::details
-        };
-        format!("{text}\n{}", render(entry, *manager, flags, width, colors))
-    }
 }
 
 #[cfg(test)]

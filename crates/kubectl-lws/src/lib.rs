@@ -2,8 +2,9 @@
 //!
 //! Each command fetches objects and passes them to pure functions, which are tested without a
 //! cluster. Validation and rollout planning come from `lws-core`, so the plugin and the controller
-//! agree.
+//! agree. A command imports shared modules, and never another command.
 
+mod admission;
 mod cli;
 mod cluster;
 mod completion;
@@ -15,11 +16,15 @@ mod examples;
 mod fixtures;
 mod forecast;
 mod logs;
+mod manager;
 mod manifest;
+mod max_unavailable;
 mod members;
 mod names;
 mod objects;
 mod output;
+mod pause;
+mod prediction;
 mod preview;
 mod recover;
 mod request_timeout;

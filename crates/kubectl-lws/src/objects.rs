@@ -109,3 +109,10 @@ pub fn last_observed(event: &Event) -> Option<Timestamp> {
         .or(event.last_timestamp.as_ref().map(|time| time.0))
         .or(event.event_time.as_ref().map(|time| time.0))
 }
+
+/// Converts a pod to the form in which the manager caches it.
+pub fn as_cached(pod: &Pod) -> Option<lws_core::model::Pod> {
+    let decoded: lws_core::model::wire::WirePod =
+        serde_json::from_str(&serde_json::to_string(pod).ok()?).ok()?;
+    Some(decoded.into())
+}

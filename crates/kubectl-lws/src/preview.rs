@@ -2,7 +2,7 @@
 //!
 //! [`fetch`] makes the dry run, [`templates`] checks the pods, [`report`] compares the old and the
 //! new set, and [`render`] formats the result. A valid manifest also gets a
-//! [forecast](crate::forecast).
+//! [forecast](crate::prediction).
 
 mod decode;
 mod fetch;
@@ -18,16 +18,16 @@ use std::process::ExitCode;
 use std::slice::from_ref;
 
 use anyhow::Result;
-use lws_core::forecast::restart;
+use lws_core::restart;
 use serde_json::json;
 
 use self::fetch::DryRun;
 use self::report::{Against, Report};
+use crate::admission::{self, AssumedConfig};
 use crate::cluster::{Cluster, Connection, Kind};
-use crate::forecast::{Section, WithForecast};
 use crate::manifest::{self, Manifest};
 use crate::output::{self, Colors, Format};
-use crate::validate::{self, AssumedConfig};
+use crate::prediction::{Section, WithForecast};
 
 const EXAMPLES: &str = "Examples:
   kubectl lws preview -f llm.yaml                     Compare with the live object
@@ -102,8 +102,8 @@ fn offline(
     assumed: AssumedConfig,
     namespace: Option<&str>,
 ) -> Result<WithForecast<Report>> {
-    let old = old.map(|old| validate::mutated(old, None));
-    let result = validate::validate(manifest, old.as_ref(), assumed)?;
+    let old = old.map(|old| admission::mutated(old, None));
+    let result = admission::validate(manifest, old.as_ref(), assumed)?;
     let mut report = Report::new(manifest, result.warnings);
     if old.is_some() {
         report.against = Against::OtherFile;
@@ -111,7 +111,7 @@ fn offline(
     if let Some(denial) = result.denial {
         return Ok(report.denied(denial));
     }
-    let new = validate::mutated(manifest, old.as_ref());
+    let new = admission::mutated(manifest, old.as_ref());
     if let Some(old) = &old {
         let restarts_pods = match manifest.kind {
             Kind::LeaderWorkerSet => {

@@ -1,8 +1,6 @@
 //! `kubectl lws rollout`: follow, restart, pause, resume and undo.
 
 mod history;
-pub mod max_unavailable;
-pub mod pause;
 pub(crate) mod verify;
 
 use std::process::ExitCode;
@@ -29,10 +27,11 @@ use lws_core::status::conditions::{
 };
 use serde_json::{Value, json};
 
-use self::pause::PauseState;
 use crate::cluster::{Cluster, Connection, Kind};
-use crate::names::{self, ObjectName, Selection};
+use crate::max_unavailable;
+use crate::names::{ObjectName, Selection};
 use crate::output::{self, Colors};
+use crate::pause::{self, PauseState, get_standalone_lws};
 use crate::update::{DryRun, Update, UpdateOptions, update};
 use crate::{duration, objects, watch};
 
@@ -384,18 +383,6 @@ pub fn restart_roles(mut object: Value, now: Timestamp) -> Value {
 fn template_restart_patch(now: Timestamp) -> Value {
     let time = format!("{now:.0}");
     json!({"metadata": {"annotations": {RESTARTED_AT: time}}})
-}
-
-/// Reads a LeaderWorkerSet. Fails if a DisaggregatedSet manages its rollout.
-async fn get_standalone_lws(cluster: &Cluster, name: &ObjectName) -> Result<LeaderWorkerSet> {
-    let object = objects::with_complete_spec(cluster.api().get(&name.name).await?)?;
-    if let Some(parent) = names::parent(&object) {
-        bail!(
-            "its rollout is managed by {parent}; use {}",
-            parent.to_args(&cluster.namespace)
-        );
-    }
-    Ok(object)
 }
 
 async fn plan_restart(cluster: &Cluster, name: &ObjectName) -> Result<Update> {

@@ -3,7 +3,7 @@
 //! [`fetch`] reads a [`snapshot`], [`report`] and [`roles`] build the tree, and [`reasons`]
 //! explains what is not ready. [`render`] formats the result, and uses [`causes`] to print a shared
 //! cause only once. [`replacements`] describes the waiting evictions. A set that serves also gets
-//! the outcomes of its [forecast](crate::forecast).
+//! the outcomes of its [forecast](crate::prediction).
 
 mod causes;
 mod fetch;
@@ -28,13 +28,12 @@ use kube::runtime::watcher;
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::LeaderWorkerSet;
 
-pub use self::reasons::as_cached;
 use self::render::View;
 use crate::cluster::{Cluster, Connection, Kind};
-use crate::forecast::{Section, WithForecast};
+use crate::max_unavailable;
 use crate::names::{NameArg, ObjectName, parse_selector, qualify};
 use crate::output::{self, Colors, Format};
-use crate::rollout::max_unavailable;
+use crate::prediction::{Section, WithForecast};
 use crate::watch;
 
 const EXAMPLES: &str = "Examples:

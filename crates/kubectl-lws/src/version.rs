@@ -7,7 +7,7 @@ use k8s_openapi::api::apps::v1::Deployment;
 use serde::Serialize;
 
 use crate::cluster::Connection;
-use crate::doctor;
+use crate::manager;
 use crate::output::{self, Format};
 
 /// The name of the manager's container in the manifests and the chart.
@@ -66,7 +66,7 @@ pub async fn run(connection: &Connection, arguments: &Arguments) -> Result<ExitC
 
 async fn fetch_manager(connection: &Connection, namespace: &str) -> Result<Deployment> {
     let cluster = connection.connect().await?;
-    let found = doctor::manager(&cluster.client, namespace).await;
+    let found = manager::manager(&cluster.client, namespace).await;
     found.map_err(anyhow::Error::msg)?.with_context(|| {
         format!("its Deployment is not in namespace {namespace}; set --system-namespace")
     })

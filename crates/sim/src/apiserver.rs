@@ -420,6 +420,11 @@ impl Store {
         self.commit("user", key, object, Change::Added);
     }
 
+    /// Replaces a stored object, without defaulting or validation.
+    pub fn overwrite(&mut self, key: Key, object: Value) {
+        self.commit("user", key, object, Change::Modified);
+    }
+
     fn commit(
         &mut self,
         by: &'static str,

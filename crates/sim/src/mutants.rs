@@ -250,7 +250,7 @@ impl Mutation {
             Some(AssumesGroupsReady) => {
                 let children = snapshot.observations.values_mut().flatten();
                 for group in children.flat_map(|child| &mut child.groups) {
-                    group.is_ready = true;
+                    group.group.is_ready = true;
                 }
             }
             Some(IgnoresScalers) => {

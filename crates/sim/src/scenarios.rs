@@ -65,6 +65,7 @@ mod requests;
 mod rollouts;
 mod stopped;
 mod surge_evictions;
+mod upgrades;
 mod write_back;
 
 pub use case::{Case, Scenario};
@@ -128,6 +129,7 @@ pub fn suite(name: &str) -> Vec<Scenario> {
         "incidents" => incidents::scenarios(),
         "corrections" => corrections::scenarios(),
         "pool_upgrades" => pool_upgrades::scenarios(),
+        "upgrades" => upgrades::scenarios(),
         "fleets" => fleets::scenarios(),
         "pairs" => pairs::scenarios(),
         "published" => published::scenarios(),

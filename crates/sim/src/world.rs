@@ -20,6 +20,7 @@ mod nodes;
 mod pool_upgrade;
 mod quota;
 mod setup;
+mod stored_formats;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;

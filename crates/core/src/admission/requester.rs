@@ -25,7 +25,7 @@ pub(super) fn is_controller(field_manager: &str) -> bool {
 }
 
 /// Returns whether `user` is the lws manager. Every ServiceAccount of the manager's namespace
-/// counts, because old replicas can use a different one during an upgrade.
+/// counts, because upstream's controller can still be running there while lws takes over from it.
 pub fn is_manager(user: &str, manager_user: &str) -> bool {
     match service_account_namespace(manager_user) {
         Some(namespace) => service_account_namespace(user) == Some(namespace),

@@ -9,7 +9,7 @@ pub mod disaggregatedset;
 mod emptied;
 pub mod lws;
 mod misspelled_keys;
-pub(crate) mod overrides;
+pub mod overrides;
 mod pause;
 pub mod restart_time;
 pub mod schema;

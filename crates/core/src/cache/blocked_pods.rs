@@ -16,7 +16,7 @@ impl Cache {
         let is_about_to_be_ready = |pod: &Arc<Pod>| {
             pod.awaits_workers()
                 && Some(count(
-                    self.members(pod).pods().filter(|it| it.containers_ready),
+                    self.group(pod).pods().filter(|it| it.containers_ready),
                 )) >= pod.group_size()
         };
         let pods = self.pods.blocked.lookup(lws.key(), &self.pods.objects);

@@ -197,7 +197,7 @@ impl Cache {
                 failed_start_of(pod, lws, &pod.reason),
             ));
         }
-        let group = self.members(self.leader_of(pod)?);
+        let group = self.group(self.leader_of(pod)?);
         let failure = missed_deadline(&Vec::from_iter(group.pods()), pod, lws, &pod.reason)?;
         Some((group.leader.meta.uid.to_string(), failure))
     }

@@ -48,7 +48,8 @@ impl Cache {
     /// Returns whether `new` is the group's last worker to be created or to start. The group
     /// controller then stores the workers' UIDs on the leader, to detect replaced workers later.
     fn completes_group(&self, old: Option<&Pod>, new: &Pod) -> bool {
-        let (Some(group), Some(size)) = (self.group(&group_of(new)), new.group_size()) else {
+        let (Some(group), Some(size)) = (self.cached_group(&group_of(new)), new.group_size())
+        else {
             return false;
         };
         match old {
@@ -91,7 +92,7 @@ impl Cache {
     /// of a worker is unhandled.
     fn is_group_routine(&self, worker: &Pod) -> bool {
         let key = group_of(worker);
-        let (Some(leader), Some(group)) = (self.pod(&key), self.group(&key)) else {
+        let (Some(leader), Some(group)) = (self.pod(&key), self.cached_group(&key)) else {
             return false;
         };
         needs_no_action(leader)

@@ -26,10 +26,7 @@ impl Cache {
     pub fn with_ready_workers(&self, sts: &Arc<StatefulSet>) -> Arc<StatefulSet> {
         let mut sts = sts.clone();
         if leader_key(&sts).is_some() {
-            let mut ready = self.count_ready_workers(&sts);
-            if ready < sts.replicas {
-                ready += self.count_ready_except_ignored(&sts);
-            }
+            let ready = self.ready_workers_of(&sts);
             if ready != sts.status.available {
                 let status = &mut Arc::make_mut(&mut sts).status;
                 status.available = ready;
@@ -41,10 +38,16 @@ impl Cache {
 
     /// Returns whether the group of `leader` is ready, by the cached pods.
     pub(crate) fn is_group_ready(&self, leader: &Pod) -> bool {
-        let sts = self
-            .worker_sts_of(leader)
-            .map(|it| self.with_ready_workers(it));
-        crate::model::GroupView::new(leader, sts.as_deref()).is_ready()
+        let view = self.group_view(leader);
+        view.is_ready_with(|sts| self.ready_workers_of(sts))
+    }
+
+    fn ready_workers_of(&self, sts: &StatefulSet) -> i32 {
+        let ready = self.count_ready_workers(sts);
+        if ready < sts.replicas {
+            return ready + self.count_ready_except_ignored(sts);
+        }
+        ready
     }
 
     /// Updates the index of ready workers. Enqueues the group and its LeaderWorkerSet when the last
@@ -123,7 +126,7 @@ impl Cache {
     /// `None` if there are none.
     fn ignored_containers(&self, meta: &Meta) -> Option<IgnoredContainers> {
         let lws = self.lws(&meta.lws_key()?)?;
-        let ignored = IgnoredContainers::of(lws.spec.failure_policy.as_ref());
+        let ignored = IgnoredContainers::of_set(lws);
         if ignored.is_empty() {
             return None;
         }

@@ -26,7 +26,7 @@ impl Cache {
         // counts as stuck only once all workers do.
         // Test: `exited_leader_is_stuck_only_with_all_of_its_workers`.
         let mut latest = None;
-        for worker in self.group(pod.key())?.workers(self) {
+        for worker in self.cached_group(pod.key())?.workers(self) {
             latest = latest.max(Some(self.stuck_by_itself_at(worker)?));
         }
         latest

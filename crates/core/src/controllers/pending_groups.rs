@@ -10,7 +10,7 @@ use lws_api::names::{ds_label, label};
 use super::stored_revisions::{by_key, restore};
 use crate::cache::Cache;
 use crate::model::state::reclaims;
-use crate::model::{Lws, Members, Pod, Revision, was_applied_after_failure};
+use crate::model::{Group, Lws, Pod, Revision, was_applied_after_failure};
 use crate::policies::capacity::{
     CapacityDemand, Lack, NonServingGroup, Shortage, Shortages, has_served, has_unusable_role,
     is_stalled,
@@ -22,7 +22,7 @@ use crate::resources::requests::devices;
 #[derive(Clone, Debug, PartialEq)]
 pub struct PendingGroup {
     pub shortage: Shortage,
-    /// Whether the group is partially scheduled, and lws [may recreate it](Members::is_reclaimable)
+    /// Whether the group is partially scheduled, and lws [may recreate it](Group::is_reclaimable)
     /// to free its capacity for other groups.
     pub is_reclaimable: bool,
     /// The leader's revision, if it is cached.
@@ -34,7 +34,7 @@ pub struct PendingGroup {
 
 impl PendingGroup {
     /// Returns the pods of the group.
-    pub fn members(&self) -> &Members {
+    pub fn members(&self) -> &Group {
         &self.shortage.members
     }
 
@@ -139,7 +139,7 @@ pub fn pending_groups(lws: &Lws, shortages: &Shortages, cache: &Cache) -> Vec<Pe
 /// rollout. Otherwise two revisions that have never been available could keep taking capacity from
 /// each other.
 // Test: `revision_that_cannot_serve_is_reclaimed_at_once_only_for_one_that_was_available`.
-pub fn reclaimable(lws: &Lws, cache: &Cache) -> Vec<(Members, Arc<str>)> {
+pub fn reclaimable(lws: &Lws, cache: &Cache) -> Vec<(Group, Arc<str>)> {
     if !cache
         .peers_of(lws)
         .any(|peer| cache.may_lack_capacity(peer))
@@ -260,7 +260,7 @@ impl<'a> RevisionOf<'a> {
     }
 }
 
-fn domain(lws: &Lws, group: &Members, cache: &Cache) -> Option<String> {
+fn domain(lws: &Lws, group: &Group, cache: &Cache) -> Option<String> {
     reclaims::deadline(lws)?;
     let node = cache.node(&group.pods().find(|pod| pod.is_bound())?.node)?;
     let value = node

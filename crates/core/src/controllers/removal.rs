@@ -2,7 +2,7 @@
 //!
 //! After the deletion, the garbage collector deletes the workers, and the leader's StatefulSet or
 //! ReplicaSet creates a new leader. [`Removal`] lists the reasons, and [`Removal::rule`] defines
-//! how each one is carried out.
+//! how each one is carried out. A new reason needs a variant here, and the place that decides on it.
 //!
 //! A leader can also be deleted in these ways, which never count as a restart:
 //!
@@ -16,16 +16,19 @@
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
+
 use lws_api::failure::FailureAction;
 use lws_api::names::label;
+use strum::IntoEnumIterator;
 
 use crate::model::{Kind, Lws, NodeState, ObjectKey, Pod, StatefulSet, Target};
 use crate::plan::events::{Action, Event};
 use crate::plan::ownership::check_owner;
 use crate::plan::scheduling_gate::WAITING;
 use crate::plan::{
-    Intent, Intervention, PodFailureCause, Precondition, Propagation, Reason, RecordedFailure,
-    Requirement, Step, Subresource,
+    FailureKind, Intent, Intervention, PodFailureCause, Precondition, Propagation, Reason,
+    RecordedFailure, Requirement, Step, Subresource,
 };
 
 /// A reason to delete a leader pod. Only `PodFailed` can count against `maxGroupRestarts`.
@@ -103,11 +106,36 @@ pub(super) enum ReclaimPurpose<'a> {
     OtherWorkloads,
 }
 
-/// How one kind of [`Removal`] is carried out.
+/// How one kind of [`Removal`] is carried out and reported.
 struct Rule<'a> {
     guards: Vec<Guard<'a>>,
     deletion: Deletion,
-    reporting: Reporting,
+    /// The reason in the log.
+    reason: Reason,
+    /// What the metrics count, if anything.
+    counted_as: Option<Intervention>,
+    /// The failure to list in `status.recentFailures`, if any.
+    failure: Option<&'a PodFailureCause>,
+}
+
+const NODE_LOSS: Intervention = recreation("NodeLost", "node_lost");
+const SPLIT_GANG: Intervention = recreation("UpgradeSplit", "gang_split");
+const FOR_COMPETITOR: Intervention = recreation("Reclaim", "competitor");
+const FOR_OTHER_DOMAIN: Intervention = recreation("Reclaim", "domain_too_small");
+
+const fn recreation(reason: &'static str, cause: &'static str) -> Intervention {
+    Intervention::Recreation { reason, cause }
+}
+
+fn after_failure(kind: &FailureKind) -> Intervention {
+    recreation("PodRestart", kind.rule().metric_cause)
+}
+
+/// Returns every kind of recreation that the metrics count, so that each counter can start at zero.
+pub fn counted_recreations() -> BTreeSet<Intervention> {
+    let failures = FailureKind::iter().map(|kind| after_failure(&kind));
+    let others = [NODE_LOSS, SPLIT_GANG, FOR_COMPETITOR, FOR_OTHER_DOMAIN];
+    failures.chain(others).collect()
 }
 
 /// A cached fact that is verified with the API server before a deletion, because a stale cache
@@ -138,6 +166,8 @@ enum Deletion {
     /// Foreground propagation: all pods stop at once, and the leader pod remains until its workers
     /// are gone.
     WithWorkers,
+    /// Like `WithWorkers`, but after a crash the pods get `crashGracePeriodSeconds`.
+    AfterFailure,
     /// A deletion with background propagation, as the StatefulSet controller uses: the workers stop
     /// after the leader. The leader must be unchanged, because the decision depends on its state.
     IfUnchanged,
@@ -151,13 +181,6 @@ enum Deletion {
     Eviction,
 }
 
-/// How a removal is reported: in both the intervention metric and the log (`Counted`), or only in
-/// the log.
-enum Reporting {
-    Counted(Intervention),
-    Logged(Reason),
-}
-
 impl Removal<'_> {
     /// Returns how this removal is carried out.
     // Test: `each_removal_checks_its_guards_before_it_deletes`.
@@ -166,44 +189,54 @@ impl Removal<'_> {
             // Nothing needs verifying first, because the pod has failed even if the cache is stale.
             Self::PodFailed(cause) => Rule {
                 guards: vec![],
-                deletion: Deletion::WithWorkers,
-                reporting: Reporting::Counted(Intervention::RecreationAfterFailure(
-                    cause.kind.clone(),
-                )),
+                deletion: Deletion::AfterFailure,
+                reason: Reason::GroupFailed,
+                counted_as: Some(after_failure(&cause.kind)),
+                failure: Some(cause),
             },
+            // The API server may refuse the eviction, so the failure is listed only once the leader
+            // is terminating.
             Self::WorkerReplaced(cause) => Rule {
                 guards: vec![],
                 deletion: Deletion::Eviction,
-                reporting: Reporting::Counted(Intervention::RecreationAfterFailure(
-                    cause.kind.clone(),
-                )),
+                reason: Reason::GroupFailed,
+                counted_as: Some(after_failure(&cause.kind)),
+                failure: None,
             },
             // Nothing needs verifying here. The restart count was verified before the leader was
             // annotated as exhausted (may not restart again).
-            Self::Exhausted(_) => Rule {
+            Self::Exhausted(cause) => Rule {
                 guards: vec![],
-                deletion: Deletion::WithWorkers,
-                reporting: Reporting::Counted(Intervention::Exhaustion),
+                deletion: Deletion::AfterFailure,
+                reason: Reason::LimitReached,
+                counted_as: Some(Intervention::Exhaustion),
+                failure: cause.as_ref(),
             },
+            // The leader may have exited during the restart backoff after a crash.
+            // Test: `grace_period_after_a_crash_applies_if_the_leader_exits_later`.
             Self::LeaderExited(cause) => Rule {
                 guards: vec![],
-                deletion: Deletion::WithWorkers,
-                reporting: Reporting::Counted(Intervention::RecreationAfterLeaderExit(
-                    cause.kind.clone(),
-                )),
+                deletion: Deletion::AfterFailure,
+                reason: Reason::LeaderTerminated,
+                counted_as: Some(after_failure(&cause.kind)),
+                failure: Some(cause),
             },
             Self::NodeLost(cause, state) => Rule {
                 guards: vec![
                     Guard::FailurePolicyUnchanged,
                     Guard::NodeIs(&cause.node, *state),
                 ],
-                deletion: Deletion::WithWorkers,
-                reporting: Reporting::Counted(Intervention::RecreationAfterNodeLoss),
+                deletion: Deletion::AfterFailure,
+                reason: Reason::NodeLost,
+                counted_as: Some(NODE_LOSS),
+                failure: Some(cause),
             },
             Self::SplitGang => Rule {
                 guards: vec![],
                 deletion: Deletion::WithWorkers,
-                reporting: Reporting::Counted(Intervention::RecreationOfSplitGang),
+                reason: Reason::GroupSplit,
+                counted_as: Some(SPLIT_GANG),
+                failure: None,
             },
             Self::Reclaim(unscheduled, purpose) => Rule {
                 guards: vec![
@@ -214,43 +247,55 @@ impl Removal<'_> {
                     },
                 ],
                 deletion: Deletion::WithWorkers,
-                reporting: Reporting::Counted(match purpose {
+                reason: Reason::GroupReclaimed,
+                counted_as: Some(match purpose {
                     ReclaimPurpose::Competitor(_) | ReclaimPurpose::OtherWorkloads => {
-                        Intervention::ReclaimForCompetitor
+                        FOR_COMPETITOR
                     }
-                    ReclaimPurpose::OtherDomain => Intervention::ReclaimForOtherDomain,
+                    ReclaimPurpose::OtherDomain => FOR_OTHER_DOMAIN,
                 }),
+                failure: None,
             },
             // Verify the unready pod, because it may have become ready since it was cached.
             // Test: `group_that_cannot_serve_is_deleted_to_reclaim_its_capacity`.
             Self::ReclaimNonServing { unready, .. } => Rule {
                 guards: vec![Guard::SetUnchanged, Guard::PodUnchanged(unready)],
                 deletion: Deletion::WithWorkers,
-                reporting: Reporting::Counted(Intervention::ReclaimForCompetitor),
+                reason: Reason::GroupReclaimed,
+                counted_as: Some(FOR_COMPETITOR),
+                failure: None,
             },
             Self::ExtraGroup(unready) => Rule {
                 guards: vec![Guard::PodUnchanged(unready)],
                 deletion: Deletion::WithWorkers,
-                reporting: Reporting::Logged(Reason::GroupReclaimed),
+                reason: Reason::GroupReclaimed,
+                counted_as: None,
+                failure: None,
             },
             // The LeaderWorkerSet is not verified here, because the caller verifies it before every
             // step of a rollout.
             Self::BlocksRollout(sts) => Rule {
                 guards: vec![Guard::WorkloadUnchanged(sts)],
                 deletion: Deletion::IfUnchanged,
-                reporting: Reporting::Logged(Reason::GroupBlocksRollout),
+                reason: Reason::GroupBlocksRollout,
+                counted_as: None,
+                failure: None,
             },
             Self::ScaledDown(sts) => Rule {
                 guards: vec![Guard::WorkloadUnchanged(sts)],
                 deletion: Deletion::IfUnchanged,
-                reporting: Reporting::Logged(Reason::GroupScaledDown),
+                reason: Reason::GroupScaledDown,
+                counted_as: None,
+                failure: None,
             },
             // Nothing needs verifying first. The deletion requires an unchanged leader, which still
             // has its scheduling gate, so no work is lost.
             Self::QuotaNeeded => Rule {
                 guards: vec![],
                 deletion: Deletion::IfUnchanged,
-                reporting: Reporting::Logged(Reason::QuotaNeeded),
+                reason: Reason::QuotaNeeded,
+                counted_as: None,
+                failure: None,
             },
             Self::Unreachable(pod, state) => Rule {
                 guards: pod
@@ -263,14 +308,18 @@ impl Removal<'_> {
                     ])
                     .collect(),
                 deletion: Deletion::Force,
-                reporting: Reporting::Logged(Reason::PodUnreachable),
+                reason: Reason::PodUnreachable,
+                counted_as: None,
+                failure: None,
             },
             // The leader must be unchanged, so that a stale cache cannot make lws override a user's
             // deletion with `--cascade=orphan`.
             Self::WorkerStsHeldByFinalizer => Rule {
                 guards: vec![],
                 deletion: Deletion::IfUnchanged,
-                reporting: Reporting::Logged(Reason::WorkerStsHeldByFinalizer),
+                reason: Reason::WorkerStsHeldByFinalizer,
+                counted_as: None,
+                failure: None,
             },
         }
     }
@@ -288,11 +337,8 @@ impl Removal<'_> {
     /// Builds the checks against the API server that must pass before any pod is deleted.
     pub fn guards(&self, lws: &Lws) -> Vec<Step> {
         let rule = self.rule();
-        let reason = match &rule.reporting {
-            Reporting::Counted(intervention) => intervention.reason(),
-            Reporting::Logged(reason) => *reason,
-        };
-        rule.guards.iter().map(|it| it.step(lws, reason)).collect()
+        let steps = rule.guards.iter().map(|it| it.step(lws, rule.reason));
+        steps.collect()
     }
 
     /// Builds the deletion of each leader, to be run after the [guards](Self::guards). `seconds`
@@ -302,30 +348,24 @@ impl Removal<'_> {
         let mut steps = Vec::new();
         for leader in leaders {
             let intent = rule.deletion.intent(leader, seconds);
-            let step = match &rule.reporting {
-                Reporting::Counted(intervention) => Step::intervene(intervention.clone(), intent),
-                Reporting::Logged(reason) => Step::new(*reason, intent),
-            };
+            let step = Step::new(rule.reason, intent).counted_as(rule.counted_as);
             let event = self.event(lws, leader).map(|event| event.related(*leader));
             steps.push(
                 step.events_on_success(event)
-                    .caused_by(self.cause().cloned()),
+                    .caused_by(rule.failure.cloned()),
             );
         }
         steps
     }
 
-    /// Returns the pod failure to report for this removal, if any. Returns `None` for
-    /// `WorkerReplaced`, because the API server may refuse to evict the leader. That failure is
-    /// reported once the leader is terminating.
+    /// Returns the pod failure to report for this removal, if any.
     pub fn cause(&self) -> Option<&PodFailureCause> {
-        match self {
-            Self::PodFailed(cause) | Self::LeaderExited(cause) | Self::NodeLost(cause, _) => {
-                Some(cause)
-            }
-            Self::Exhausted(cause) => cause.as_ref(),
-            _ => None,
-        }
+        self.rule().failure
+    }
+
+    /// Returns whether `crashGracePeriodSeconds` applies if the group has crashed.
+    pub fn may_shorten_grace_period(&self) -> bool {
+        matches!(self.rule().deletion, Deletion::AfterFailure)
     }
 
     fn event(&self, lws: &Lws, leader: &Pod) -> Option<Event> {
@@ -454,7 +494,7 @@ impl Deletion {
                     uid: same_pod.uid,
                 };
             }
-            Self::WithWorkers => (same_pod, Propagation::Foreground, seconds),
+            Self::WithWorkers | Self::AfterFailure => (same_pod, Propagation::Foreground, seconds),
             Self::IfUnchanged => (
                 Precondition::unchanged(&pod.meta),
                 Propagation::Background,

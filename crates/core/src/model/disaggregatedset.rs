@@ -62,7 +62,7 @@ impl From<DisaggregatedSet> for Ds {
         Self {
             meta: Meta::filtered_for_ds(&ds.metadata),
             spec: ds.spec,
-            status: ds.status.unwrap_or_default(),
+            status: super::migrations::ds_status(ds.status.unwrap_or_default()),
             unsupported: Unsupported::default(),
         }
         .with_annotated_roles()

@@ -52,7 +52,7 @@ impl Pdb {
 
 /// A label selector for pods, such as that of a PodDisruptionBudget.
 #[derive(Clone, Debug)]
-pub struct PodSelector(pub(crate) LabelSelector);
+pub struct PodSelector(pub LabelSelector);
 
 impl PodSelector {
     /// Returns whether the selector matches a pod. `label` looks up a label of that pod. An empty

@@ -5,6 +5,7 @@ mod health;
 pub mod identity;
 pub(super) mod ignored_containers;
 pub mod membership;
+mod observed;
 mod placement;
 pub mod recovery;
 
@@ -15,10 +16,11 @@ use lws_api::leaderworkerset::StartupPolicy;
 use lws_api::names::label;
 
 pub use self::health::Health;
-pub use self::placement::{Members, Placement};
+pub use self::observed::Group;
+pub use self::placement::Placement;
 use super::identity::parse_ordinal;
 use super::membership::worker_ordinal_of;
-use super::numbers::count;
+use super::numbers::{count, unsigned};
 use super::state::UnreadyRecord;
 use super::{IgnoredContainers, Pod, StatefulSet};
 
@@ -28,24 +30,14 @@ use super::{IgnoredContainers, Pod, StatefulSet};
 /// A view borrows both objects and allocates nothing. Its predicates take constant time, except for
 /// those that take pods as an argument.
 ///
-/// Different callers need different definitions of a ready group. All of them disregard the
-/// [ignored containers](IgnoredContainers) of a worker:
+/// There are three ways in which a group can be ready. All of them disregard the [ignored
+/// containers](IgnoredContainers) of a worker.
 ///
-/// | Predicate | Used for | Reads the workers from |
+/// | What is ready | Predicate | Used for |
 /// |---|---|---|
-/// | [`is_ready`] | Ordinal rollouts and status | The cache's count of ready workers |
-/// | [`is_ready_in_deployment`] | Hash rollouts and status | The leader's readiness gate |
-/// | [`can_serve`] | Setting that gate | The pods, by name |
-/// | [`are_containers_ready`] | The deadlines of a failure policy | The pods, by owner and revision |
-/// | [`are_all_pods_ready`] | DisaggregatedSet rollouts and status | The pods, by owner |
-/// | [`is_ready_by_labels`] | `kubectl lws rollout status` | The pods, by label |
-///
-/// [`is_ready`]: Self::is_ready
-/// [`is_ready_in_deployment`]: Self::is_ready_in_deployment
-/// [`can_serve`]: Self::can_serve
-/// [`are_containers_ready`]: Self::are_containers_ready
-/// [`are_all_pods_ready`]: Self::are_all_pods_ready
-/// [`is_ready_by_labels`]: Self::is_ready_by_labels
+/// | The pods | [`Self::is_ready`], or [`Health::of_pods`] without a StatefulSet | Rollouts, status, evictions and metrics |
+/// | The containers, whatever the readiness gates say | [`Self::are_containers_ready`] | The deadlines of a failure policy |
+/// | The leader, as its Deployment sees it | [`Self::is_ready_in_deployment`] | Hash rollouts and status |
 #[derive(Clone, Copy, Debug)]
 pub struct GroupView<'a> {
     leader: &'a Pod,
@@ -91,43 +83,34 @@ impl<'a> GroupView<'a> {
 
 impl<'a> GroupView<'a> {
     /// Returns whether the group is *ready*: the leader and all workers are running and ready, and
-    /// the worker StatefulSet is not in a rolling update. A terminating group can still be ready.
+    /// the worker StatefulSet is neither scaled down nor in a rolling update. A terminating group can
+    /// still be ready.
     ///
     /// This reads the StatefulSet's status instead of the worker pods. That status lags behind the
     /// pods, so take the StatefulSet from
     /// [`Cache::with_ready_workers`](crate::cache::Cache::with_ready_workers).
     pub fn is_ready(self) -> bool {
-        self.leader.is_running_and_ready() && self.has_required_sts(StatefulSet::is_ready)
+        self.is_ready_with(|sts| sts.status.available)
+    }
+
+    /// Like [`is_ready`](Self::is_ready), but `ready_workers` counts the StatefulSet's ready pods.
+    // Test: `readiness_predicates_differ_in_what_they_check`.
+    pub(crate) fn is_ready_with(self, ready_workers: impl FnOnce(&StatefulSet) -> i32) -> bool {
+        let has_all_workers = |sts: &StatefulSet| {
+            self.size <= Some(unsigned(sts.replicas) + 1)
+                && sts.has_one_revision()
+                && ready_workers(sts) == sts.replicas
+        };
+        self.leader.is_running_and_ready() && self.has_required_sts(has_all_workers)
     }
 
     /// Returns whether the Deployment of the leader pods counts the group as ready.
     ///
     /// With `groupIdentity: Hash`, that Deployment performs the rollout. It sees only the leaders,
-    /// whose readiness gate follows [`can_serve`](Self::can_serve) with some delay. Use this
+    /// whose readiness gate follows the workers with some delay. Use this
     /// predicate for any count that is compared with the Deployment's status.
     pub fn is_ready_in_deployment(self) -> bool {
         self.leader.ready && !self.leader.meta.is_terminating()
-    }
-
-    /// Returns whether every pod of the group exists and can serve requests. The workers are those
-    /// `pods` that [have a worker's name](Self::has_worker_name).
-    ///
-    /// lws sets the `group-ready` readiness gate from this result. To avoid a cycle, the result
-    /// ignores the `Ready` condition of pods with that gate. It also ignores owner references,
-    /// because a pod can serve while its owner is not yet cached or adopted.
-    pub fn can_serve(
-        self,
-        pods: &[Arc<Pod>],
-        ignored: &IgnoredContainers,
-        is_on_lost_node: impl Fn(&Pod) -> bool,
-    ) -> bool {
-        let workers = pods.iter().filter(|pod| self.has_worker_name(pod));
-        // Check the node too, because a pod's `ContainersReady` stays True when its node becomes
-        // unreachable.
-        let is_leaving = |pod: &Pod| pod.meta.is_terminating() || is_on_lost_node(pod);
-        self.last_worker_ordinal() == Some(count(workers))
-            && self.first_unready_member(pods, ignored).is_none()
-            && !self.named_members(pods).any(is_leaving)
     }
 
     /// Returns the first pod of the group that is not running and ready. The `group-ready`
@@ -197,53 +180,6 @@ impl<'a> GroupView<'a> {
         let recorded = UnreadyRecord::read(&self.leader.meta).map_or(now, |record| record.since);
         Some(reported.max(recorded))
     }
-
-    /// Returns whether the group has all its pods, and all are ready. `workers` are the pods that
-    /// its StatefulSet [owns](Self::owns_worker).
-    ///
-    /// Unlike [`is_ready`](Self::is_ready), this is false if someone has scaled the worker
-    /// StatefulSet to the wrong size. Otherwise a DisaggregatedSet could delete an old group while
-    /// the new group lacks pods.
-    pub fn are_all_pods_ready(self, workers: &[Arc<Pod>], ignored: &IgnoredContainers) -> bool {
-        let runs_exactly_these = |sts: &StatefulSet| {
-            usize::try_from(sts.replicas) == Ok(workers.len()) && sts.has_one_revision()
-        };
-        self.has_all_workers(workers)
-            && self.has_required_sts(runs_exactly_these)
-            && self.leader.is_running_and_ready()
-            && workers.iter().all(|pod| ignored.is_ready(pod))
-    }
-
-    /// Returns whether the group has `size` pods that are ready and not terminating, including the
-    /// leader. `pods` are the pods with the group's index label.
-    ///
-    /// This needs neither StatefulSets nor a running controller, so a client can use it to check a
-    /// status that may be outdated.
-    pub fn is_ready_by_labels(self, pods: &[&Pod], ignored: &IgnoredContainers) -> bool {
-        let up = pods.iter().filter(|pod| ignored.is_up(pod));
-        ignored.is_up(self.leader) && count(up) >= self.size.unwrap_or(1)
-    }
-
-    /// Returns the time from which the group is *available*: all its pods have been ready for
-    /// `min_ready_seconds`. Returns `None` if a pod is missing or unready.
-    ///
-    /// `workers` are the pods that the group's StatefulSet [owns](Self::owns_worker).
-    pub fn available_at(
-        self,
-        workers: &[Arc<Pod>],
-        ignored: &IgnoredContainers,
-        min_ready_seconds: Option<i32>,
-    ) -> Option<Timestamp> {
-        if !self.has_all_workers(workers) {
-            return None;
-        }
-        // Skip a worker in which only ignored containers are unready. It counts as ready, but its
-        // `Ready` condition is False and so does not show since when.
-        let pods = self
-            .pods(workers)
-            .filter(|pod| pod.ready || !ignored.is_ready(pod));
-        availability::available_at(pods, min_ready_seconds)
-    }
 }
 
 impl GroupView<'_> {
@@ -305,12 +241,10 @@ impl GroupView<'_> {
         !self.leader.meta.is_terminating() && !self.leader.is_terminal()
     }
 
-    /// Returns whether the group is serving, and none of its pods is about to be removed. Returns
-    /// `false` until Kubernetes has observed the latest edit of the worker StatefulSet, because the
-    /// edit may remove a pod.
-    pub fn is_stable(self, workers: &[Arc<Pod>]) -> bool {
-        self.health_with(workers, true).is_serving()
-            && self.has_required_sts(StatefulSet::is_observed)
+    /// Returns whether Kubernetes has observed the latest edit of the worker StatefulSet. Until
+    /// then, the edit may still remove a pod.
+    pub fn is_observed(self) -> bool {
+        self.has_required_sts(StatefulSet::is_observed)
     }
 }
 
@@ -378,7 +312,7 @@ impl<'a> GroupView<'a> {
     }
 
     /// Returns the highest ordinal that a worker can have, or `None` if it is unknown.
-    fn last_worker_ordinal(self) -> Option<u32> {
+    pub(crate) fn last_worker_ordinal(self) -> Option<u32> {
         // A StatefulSet that kubernetes-sigs/lws created may have more replicas than the leader's
         // `size` annotation implies, so use the larger number.
         let by_sts = self
@@ -392,10 +326,6 @@ impl<'a> GroupView<'a> {
     /// none.
     fn has_required_sts(self, predicate: impl FnOnce(&StatefulSet) -> bool) -> bool {
         !self.needs_workers() || self.worker_sts.is_some_and(predicate)
-    }
-
-    fn pods(self, workers: &'a [Arc<Pod>]) -> impl Iterator<Item = &'a Pod> {
-        std::iter::once(self.leader).chain(workers.iter().map(Arc::as_ref))
     }
 }
 

@@ -10,20 +10,6 @@ use super::numbers::unsigned;
 use super::{Meta, ObjectKey, state};
 use crate::model::unsupported::Unsupported;
 
-/// The condition that is true while a pod or another object of a set cannot be created or updated.
-pub const REPLICA_FAILURE: &str = "ReplicaFailure";
-/// The condition that is true while a ResourceQuota rejects a pod or another object of a set. Its
-/// transition time shows when the rejections began. That of [`REPLICA_FAILURE`] does not, because
-/// another failure may have come first.
-pub const QUOTA_EXCEEDED: &str = "QuotaExceeded";
-/// The condition that is present while the set runs a surge group (one beyond `spec.replicas`) to
-/// replace a group that is being evicted. It is removed once the set is back at `spec.replicas`.
-pub const SURGE_EVICTION: &str = "SurgeEviction";
-/// The reason of the `ReplicaFailure` condition while a pod's [ResourceClaim is not being
-/// created](super::Pod::lacks_claim). Kubernetes does not report why. lws assumes an exceeded
-/// quota, because that is the cause that can resolve itself.
-pub const CLAIM_MISSING: &str = "ClaimMissing";
-
 /// A cached LeaderWorkerSet.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Lws {
@@ -69,11 +55,9 @@ impl Lws {
         is_named_without_slice(&self.key().name, |key| self.meta.labels.get(key))
     }
 
-    /// Returns whether the `ReplicaFailure` condition is true: a pod or another object of the set
-    /// cannot be created or updated.
+    /// Returns whether a pod or another object of the set cannot be created or updated.
     pub fn has_failed_write(&self) -> bool {
-        let mut conditions = self.status.conditions.iter();
-        conditions.any(|it| it.type_ == REPLICA_FAILURE && it.status == "True")
+        self.status.record.write_failure.is_some()
     }
 
     /// Returns whether any group of `revision` has ever been available, according to the status.
@@ -137,7 +121,7 @@ impl Lws {
     }
 
     /// Returns whether the status reports that a ResourceQuota rejects an object of the set. A
-    /// [missing ResourceClaim](CLAIM_MISSING) counts too, because a quota may be the cause.
+    /// missing ResourceClaim counts too, because a quota may be the cause.
     pub fn exceeds_quota(&self) -> bool {
         self.over_quota_since().is_some()
     }
@@ -145,22 +129,13 @@ impl Lws {
     /// Returns the time since which the status has reported [an exceeded
     /// quota](Self::exceeds_quota).
     pub(crate) fn over_quota_since(&self) -> Option<Timestamp> {
-        let conditions = self.status.conditions.iter();
-        conditions
-            .filter(|it| match it.type_.as_str() {
-                REPLICA_FAILURE => it.reason == CLAIM_MISSING,
-                kind => kind == QUOTA_EXCEEDED,
-            })
-            .filter(|it| it.status == "True")
-            .map(|it| it.last_transition_time.0)
-            .min()
+        Some(self.status.record.over_quota_time.as_ref()?.0)
     }
 
-    /// Returns whether the set has the `SurgeEviction` condition: it runs a group beyond
-    /// `spec.replicas`, to replace a group that is being evicted.
+    /// Returns whether the set runs a group beyond `spec.replicas`, to replace a group that is being
+    /// evicted.
     pub fn has_surge_eviction(&self) -> bool {
-        let mut conditions = self.status.conditions.iter();
-        conditions.any(|it| it.type_ == SURGE_EVICTION)
+        self.status.record.surge_eviction
     }
 
     /// Estimates the memory of the templates, labels and annotations as JSON trees, in bytes.
@@ -182,7 +157,7 @@ impl From<LeaderWorkerSet> for Lws {
             spec: lws
                 .spec
                 .with_effective_placement(lws.metadata.annotations.as_ref()),
-            status: lws.status.unwrap_or_default(),
+            status: super::migrations::lws_status(lws.status.unwrap_or_default()),
             unsupported: Unsupported::default(),
         }
     }

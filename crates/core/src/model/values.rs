@@ -2,9 +2,11 @@
 
 pub(crate) mod clock;
 pub(super) mod compact;
+pub(super) mod duration;
 pub(super) mod field_error;
 pub(super) mod int_or_percent;
 pub mod json;
-pub(crate) mod numbers;
+pub mod numbers;
 pub(super) mod quantity;
 pub(crate) mod resource_version;
+pub(super) mod timers;

@@ -51,14 +51,11 @@ impl Step {
         }
     }
 
-    /// Creates the step that performs an action on a group, such as recreating it. The metrics
-    /// count the `intervention`.
-    pub fn intervene(intervention: Intervention, intent: Intent) -> Self {
-        let reason = intervention.reason();
-        Self {
-            intervention: Some(intervention),
-            ..Self::new(reason, intent)
-        }
+    /// Marks the step as the one that performs an action on a group, which the metrics count.
+    #[must_use]
+    pub fn counted_as(mut self, intervention: impl Into<Option<Intervention>>) -> Self {
+        self.intervention = intervention.into();
+        self
     }
 
     /// Sets what the step is for, so that the status can report its result.

@@ -10,7 +10,7 @@
 //! 4. `stranded` lets groups that are tied to one topology domain leave it together.
 
 pub mod budget;
-pub(crate) mod budget_spec;
+pub mod budget_spec;
 pub mod eviction;
 pub(crate) mod groups;
 pub(crate) mod stranded;

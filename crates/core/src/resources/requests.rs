@@ -36,7 +36,7 @@ pub(crate) fn devices(template: &PodTemplate) -> BTreeMap<String, u64> {
 
 /// Quantities by resource name. It serializes as a Kubernetes `ResourceList`.
 #[derive(Debug, Default, Serialize)]
-pub(crate) struct Requests(BTreeMap<String, Quantity>);
+pub struct Requests(BTreeMap<String, Quantity>);
 
 impl Requests {
     /// Sums the requests of a leader and its workers.

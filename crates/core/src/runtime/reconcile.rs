@@ -225,10 +225,14 @@ impl Reconcile {
                 self.applied = report.applied;
                 self.settled_templates = report.settled_templates;
                 self.reported_write = report.reported_write;
+                plan.plan.requeue(report.requeue_after);
                 report.steps
             }
             Planned::DisaggregatedSet(snapshot, plan) => {
-                disaggregatedset::plan_status(snapshot, plan, outcome, self.planned_at)
+                let report =
+                    disaggregatedset::plan_status(snapshot, plan, outcome, self.planned_at);
+                plan.plan.requeue(report.requeue_after);
+                report.steps
             }
             Planned::Group(..) | Planned::Stateless(_) => Vec::new(),
         };

@@ -10,9 +10,20 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
-pub use crate::model::{QUOTA_EXCEEDED, REPLICA_FAILURE, SURGE_EVICTION};
 use crate::plan::events::correlator::truncate;
 use crate::plan::events::{Action, Event, Reference};
+
+/// The condition that is true while a pod or another object of a set cannot be created or updated.
+pub const REPLICA_FAILURE: &str = "ReplicaFailure";
+/// The condition that is true while a ResourceQuota rejects a pod or another object of a set.
+pub const QUOTA_EXCEEDED: &str = "QuotaExceeded";
+/// The condition that is present while the set runs a surge group (one beyond `spec.replicas`) to
+/// replace a group that is being evicted. It is removed once the set is back at `spec.replicas`.
+pub const SURGE_EVICTION: &str = "SurgeEviction";
+/// The reason of the `ReplicaFailure` condition while a pod's [ResourceClaim is not being
+/// created](crate::model::Pod::lacks_claim). Kubernetes does not report why. lws assumes an exceeded
+/// quota, because that is the cause that can resolve itself.
+pub const CLAIM_MISSING: &str = "ClaimMissing";
 
 /// The desired groups are ready.
 pub const AVAILABLE: &str = "Available";

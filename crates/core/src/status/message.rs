@@ -34,12 +34,12 @@ pub fn rollout_remedy(message: &str) -> Option<&str> {
 
 /// Formats the end of the advice "raise maxUnavailable of `unit` to `value`". `unit` names a role
 /// or sub-role.
-pub(crate) fn max_unavailable_advice(unit: &str, value: u64) -> String {
+pub fn max_unavailable_advice(unit: &str, value: u64) -> String {
     format!("maxUnavailable of {unit} to {value}")
 }
 
 /// Returns the `maxUnavailable` that `message` recommends for the role or sub-role `unit`, if any.
-pub(crate) fn advised_max_unavailable(message: &str, unit: &str) -> Option<u64> {
+pub fn advised_max_unavailable(message: &str, unit: &str) -> Option<u64> {
     let (_, rest) = message.split_once(&format!("maxUnavailable of {unit} to "))?;
     rest.split([' ', ',', '.']).next()?.parse().ok()
 }
@@ -47,7 +47,7 @@ pub(crate) fn advised_max_unavailable(message: &str, unit: &str) -> Option<u64> 
 /// Returns whether the condition `message` of a LeaderWorkerSet recommends a `maxUnavailable` above
 /// 0.
 // Test: `remedies_for_a_surge_are_recognized_as_advice`.
-pub(crate) fn advises_rollout_in_place(message: &str) -> bool {
+pub fn advises_rollout_in_place(message: &str) -> bool {
     message.contains("maxUnavailable to at least 1")
         || message.contains("maxUnavailable of at least 1")
 }

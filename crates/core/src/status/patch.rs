@@ -12,6 +12,7 @@ use lws_api::dry_run::DryRunFailure;
 use lws_api::failure::{FailingRevision, RecentFailure};
 use lws_api::leaderworkerset::LeaderWorkerSetStatus;
 use lws_api::progress::RolloutProgress;
+use lws_api::record::StatusRecord;
 use lws_api::rolescaler::DisaggregatedSetRoleScalerStatus;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -38,6 +39,9 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
         serves_with_unready_workers: Option<bool>,
         failing_revisions: Option<&'a Vec<FailingRevision>>,
         unreplaced_groups: Option<&'a Vec<String>>,
+        record: Value,
+        /// Always null, which removes the former name of `everAvailableRevisions`.
+        working_revisions: (),
         hpa_pod_selector: Option<&'a String>,
         observed_generation: Option<NonZeroI64>,
     }
@@ -57,10 +61,13 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
         serves_with_unready_workers,
         failing_revisions,
         unreplaced_groups,
+        record,
+        working_revisions: _,
         // Leave these fields out of the patch, because the capacity controller writes them.
         node_failures: _,
         avoided_nodes: _,
         reclaims: _,
+        yields: _,
     } = status;
     status_patch(LwsStatusPatch {
         conditions: non_empty(conditions),
@@ -76,6 +83,8 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
         serves_with_unready_workers: serves_with_unready_workers.then_some(true),
         failing_revisions: non_empty(failing_revisions),
         unreplaced_groups: non_empty(unreplaced_groups),
+        record: record_patch(record),
+        working_revisions: (),
         hpa_pod_selector: non_empty(hpa_pod_selector),
         observed_generation: NonZeroI64::new(*observed_generation),
     })
@@ -94,6 +103,7 @@ pub(crate) fn ds_status_patch(status: &DisaggregatedSetStatus) -> Value {
         updated_replicas: &'a i32,
         role_summary: &'a str,
         waiting_slices: Option<&'a Vec<i32>>,
+        record: Value,
         conditions: Option<&'a Vec<Condition>>,
         rollout_progress: Option<Value>,
         dry_run_failure: Option<Value>,
@@ -107,6 +117,7 @@ pub(crate) fn ds_status_patch(status: &DisaggregatedSetStatus) -> Value {
         updated_replicas,
         role_summary,
         waiting_slices,
+        record,
         conditions,
         rollout_progress,
         dry_run_failure,
@@ -123,6 +134,7 @@ pub(crate) fn ds_status_patch(status: &DisaggregatedSetStatus) -> Value {
         updated_replicas,
         role_summary,
         waiting_slices: non_empty(waiting_slices),
+        record: record_patch(record),
         conditions: non_empty(conditions),
         rollout_progress: rollout_progress.as_ref().map(progress_patch),
         dry_run_failure: dry_run_failure.as_ref().map(dry_run_failure_patch),
@@ -153,6 +165,21 @@ pub(crate) fn scaler_status_patch(status: &DisaggregatedSetRoleScalerStatus) -> 
     })
 }
 
+fn record_patch(record: &StatusRecord) -> Value {
+    if record.is_unknown() {
+        return Value::Null;
+    }
+    json!({
+        "phase": record.phase,
+        "updateStartTime": record.update_start_time,
+        "available": record.available,
+        "availabilityTime": record.availability_time,
+        "writeFailure": record.write_failure,
+        "overQuotaTime": record.over_quota_time,
+        "surgeEviction": record.surge_eviction,
+    })
+}
+
 fn progress_patch(progress: &RolloutProgress) -> Value {
     json!({
         "target": progress.target,
@@ -173,7 +200,7 @@ fn dry_run_failure_patch(failure: &DryRunFailure) -> Value {
     })
 }
 
-/// Builds the patch that replaces or removes `status.reclaims`.
+/// Builds the patch that replaces or removes `status.reclaims`, and removes its former name.
 pub(crate) fn reclaims_patch(reclaims: Option<&ReclaimStatus>) -> Value {
     let reclaims = reclaims.map(|reclaims| {
         json!({
@@ -183,7 +210,7 @@ pub(crate) fn reclaims_patch(reclaims: Option<&ReclaimStatus>) -> Value {
             "avoidedDomains": non_empty(&reclaims.avoided_domains),
         })
     });
-    status_patch(json!({"reclaims": reclaims}))
+    status_patch(json!({"reclaims": reclaims, "yields": null}))
 }
 
 /// Builds the write that merges `status` into the status of the set that stores `log`, the list of

@@ -7,14 +7,13 @@
 //! An autoscaler could postpone the deadline too, by creating and removing groups. So after the set
 //! was scaled, only an updated group that becomes ready or available counts as progress.
 
-use std::time::Duration;
+use crate::model::Timers;
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use lws_api::progress::RolloutProgress;
 
 use super::conditions::{ConditionDetail, PROGRESSING, put};
-use crate::model::availability::until_next;
 
 /// The reason of the conditions and the event of a rollout that missed its deadline.
 pub const DEADLINE_EXCEEDED: &str = "ProgressDeadlineExceeded";
@@ -131,23 +130,14 @@ fn expires_at(progress: Option<&RolloutProgress>, deadline: Option<i32>) -> Opti
     since.checked_add(deadline).ok()
 }
 
-/// Returns the time until the progress deadline, or `None` if there is none or it has passed.
-pub fn time_left(
-    progress: Option<&RolloutProgress>,
-    deadline: Option<i32>,
-    now: Timestamp,
-) -> Option<Duration> {
-    until_next(expires_at(progress, deadline), now)
-}
-
 /// Returns the reason and message of the `Stalled` condition if the deadline has passed.
 pub fn exceeded(
     progress: Option<&RolloutProgress>,
     deadline: Option<i32>,
-    now: Timestamp,
+    timers: &Timers,
 ) -> Option<ConditionDetail> {
     let seconds = deadline?;
-    if now < expires_at(progress, deadline)? {
+    if !timers.has_passed(expires_at(progress, deadline)) {
         return None;
     }
     let message = format!("The rollout exceeded its progress deadline of {seconds}s");
@@ -288,10 +278,13 @@ mod tests {
     fn deadline_is_either_pending_or_exceeded() {
         let progress = rollout("a", "old").track(None, Some(60), at(10));
         for (now, left) in [(10, Some(60)), (69, Some(1)), (70, None), (500, None)] {
-            let (progress, now) = (progress.as_ref(), at(now));
-            let expected = left.map(Duration::from_secs);
-            assert_eq!(time_left(progress, Some(60), now), expected);
-            assert_eq!(exceeded(progress, Some(60), now).is_some(), left.is_none());
+            let timers = Timers::new(at(now));
+            let missed = exceeded(progress.as_ref(), Some(60), &timers);
+            assert_eq!(missed.is_some(), left.is_none());
+            assert_eq!(
+                timers.requeue_after(),
+                left.map(std::time::Duration::from_secs)
+            );
         }
     }
 }

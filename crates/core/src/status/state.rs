@@ -95,11 +95,6 @@ impl SetFacts<'_> {
         generation: i64,
         now: Timestamp,
     ) -> String {
-        // Release 0.9.0 stored the `SurgeEviction` condition as `Moving`. Nothing updates a
-        // condition with that name any more, so remove it.
-        // Tests: `lws_drops_the_old_name_of_the_surge_eviction_condition`,
-        // `ds_drops_the_old_name_of_the_surge_eviction_condition`.
-        conditions.retain(|condition| condition.type_ != "Moving");
         let state: &str = self.state(conditions).into();
         if find_true(conditions, AVAILABLE).is_none() {
             let detail = ConditionDetail::new(state, self.message(conditions));

@@ -8,14 +8,16 @@
 
 use std::collections::BTreeSet;
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta, OwnerReference, Time};
 use lws_api::dry_run::DryRunFailure;
 use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSetSpec};
 use lws_api::names::{annotation, label};
+use lws_api::record::RolloutPhase;
 use lws_api::template::PodTemplate;
 use serde_json::{Value, json};
 
+use crate::model::Timers;
 use crate::model::identity::group_key;
 use crate::model::json::list_at;
 use crate::model::{Kind, Lws, Meta, Pod, Target, clock, wire};
@@ -207,26 +209,24 @@ fn prefix(revision: &str) -> String {
     format!("Dry run of revision {revision} failed")
 }
 
-/// Returns the rejection of `revision` that the status records, or `None` if the spec has changed
-/// since.
+/// Returns the rejection of `revision` that the status records. The status must be that of the
+/// current generation.
 ///
 /// `failure` is absent if an outdated CRD prunes `status.dryRunFailure`. The rejection then counts
 /// as temporary until the next dry run.
 pub(crate) fn recorded(
-    object: &Meta,
-    conditions: &[Condition],
+    phase: RolloutPhase,
     failure: Option<&DryRunFailure>,
     revision: &str,
+    conditions: &[Condition],
 ) -> Option<Rejection> {
-    let stalled = find_true(conditions, STALLED)?;
-    if stalled.reason != TEMPLATE_REJECTED
-        || stalled.observed_generation != Some(object.generation)
-        || failure.is_some_and(|failure| failure.revision != revision)
-    {
+    if phase != RolloutPhase::Rejected || failure.is_some_and(|it| it.revision != revision) {
         return None;
     }
+    // Keep displaying the same message, which quotes the API server.
+    let message = find_true(conditions, STALLED).map(|it| it.message.clone());
     Some(Rejection {
-        message: stalled.message.clone(),
+        message: message.unwrap_or_else(|| prefix(revision)),
         is_permanent: failure.is_some_and(|failure| failure.invalid),
     })
 }
@@ -278,7 +278,7 @@ impl DryRunResult {
         revision: &str,
         stored: Option<&DryRunFailure>,
         recorded: Option<&Rejection>,
-        now: Timestamp,
+        timers: &Timers,
     ) -> Report {
         let stored_time = match stored {
             Some(stored) if stored.revision == revision => stored.first_error_time.clone(),
@@ -295,9 +295,9 @@ impl DryRunResult {
             Self::Invalid(error) => (Some(reject(error, true)), None),
             Self::Failed(error) => {
                 let since = stored_time
-                    .filter(|time| !clock::is_implausible(time.0, now))
-                    .unwrap_or(Time(now));
-                if recorded.is_none() && now.duration_since(since.0) >= ERROR_TOLERANCE {
+                    .filter(|time| !clock::is_implausible(time.0, timers.now))
+                    .unwrap_or(Time(timers.now));
+                if recorded.is_none() && timers.has_expired(since.0, ERROR_TOLERANCE) {
                     (Some(reject(error, false)), Some(since))
                 } else {
                     (recorded.cloned(), Some(since))

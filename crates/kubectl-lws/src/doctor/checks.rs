@@ -8,13 +8,12 @@ use lws_core::model::Cause;
 use lws_core::plan::denial::{WebhookCallError, WebhookFailure};
 use x509_parser::pem::Pem;
 
-use super::installation::{
-    CRDS, DryRunResult, Installation, Lookup, MUTATING, VALIDATING, is_held, renewed,
-};
+use super::installation::{CRDS, DryRunResult, Installation, MUTATING, VALIDATING};
 use super::outcome::{Check, CheckStatus};
 use super::permissions::Permission;
 use super::{compute_domains, gang, webhook_rules};
-use crate::status::as_cached;
+use crate::manager::{Lookup, is_held, renewed};
+use crate::objects::as_cached;
 
 /// The webhook configurations of an installation, each with the webhooks that every set requires.
 const WEBHOOKS: [(&str, &[&str]); 2] = [

@@ -6,11 +6,12 @@ use rcgen::{CertificateParams, KeyPair, date_time_ymd};
 use serde_json::{Value, json};
 
 use super::checks::checks;
-use super::installation::{CRDS, DryRunResult, Installation, Lookup, dry_run_namespace};
+use super::installation::{CRDS, DryRunResult, Installation, dry_run_namespace};
 use super::outcome::{Check, CheckStatus};
 use super::permissions::{Permission, required};
 use super::{disabled, render, webhook_rules};
 use crate::fixtures::from_json;
+use crate::manager::Lookup;
 use crate::output::Colors;
 
 /// A change to a healthy installation.

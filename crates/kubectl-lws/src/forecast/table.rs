@@ -1,12 +1,13 @@
 //! Formats the forecasts of several sets, with one row per set.
 
-use lws_core::forecast::{Forecast, NoForecast};
+use lws_forecast::Manager;
+use lws_forecast::{Forecast, NoForecast};
 
-use super::outcome::{brief, describe, style, with_arrow};
-use super::render::{self, Page};
-use super::{Entry, Manager, Prediction, Report};
 use crate::cluster::Kind;
 use crate::output::{Cell, Colors, Table, age};
+use crate::prediction::outcome::{brief, describe, style, with_arrow};
+use crate::prediction::render::{self, Page};
+use crate::prediction::{Entry, Prediction, Report};
 
 const DETAILS: &str =
     "For the details and the remedies, run kubectl lws forecast NAME -n NAMESPACE.";

@@ -1,17 +1,17 @@
 use lws_api::names::annotation::OVERRIDES;
 use lws_api::names::label;
-use lws_core::forecast::{Cluster, OVERRIDES_WITHOUT_CAPACITY};
+use lws_forecast::{Cluster, OVERRIDES_WITHOUT_CAPACITY};
 use serde_json::{Value, json};
 
-use super::fetch::{Reading, has_policies};
 use super::{
-    MODEL_STOPS, Manager, Report, Section, UNKNOWN, WithForecast, drain_exit_code, patch, render,
-    subject, table,
+    MODEL_STOPS, Manager, Report, UNKNOWN, drain_exit_code, patch, render, subject, table,
 };
+use crate::admission::mutated;
 use crate::fixtures::{ds_manifest, lws_manifest, merged};
 use crate::manifest::Manifest;
 use crate::output::{Colors, DEFAULT_WIDTH};
-use crate::validate::mutated;
+use crate::prediction::fetch::{Reading, has_policies};
+use crate::prediction::{Section, WithForecast};
 
 const PROBED: &str = "leaderWorkerTemplate: {workerTemplate: {spec: {containers: \
     [{name: server, image: v1, readinessProbe: {tcpSocket: {port: 80}}}]}}}";
@@ -56,13 +56,13 @@ fn running(
         let pod = json!({
             "metadata": {"namespace": "demo", "labels": labels},
             "spec": {"nodeName": format!("node-{index}")},
-            "status": {"conditions": [condition("PodScheduled", 10), condition("Ready", 21)]},
+            "status": {"phase": "Running", "conditions": [condition("PodScheduled", 10), condition("Ready", 21)]},
         });
         merged(template.clone(), pod)
     };
     let node = |index: u32| json!({"metadata": {"name": format!("node-{index}")}, "status": {"allocatable": {"pods": "1"}}});
     let cluster = Cluster {
-        controller: manager.into(),
+        controller: manager,
         nodes: free.map(|free| (0..groups + free).map(node).collect()),
         pods: (0..groups).map(pod).collect(),
         quotas: Some(Vec::new()),

@@ -13,9 +13,9 @@ use lws_api::names::{ds_label, label};
 use lws_core::cache::{Cache, Change};
 use lws_core::controllers::disaggregatedset::children::DsChildren;
 use lws_core::controllers::leaderworkerset::{LwsSnapshot, observe};
-use lws_core::forecast::restart;
 use lws_core::model::decode::Lenient;
 use lws_core::model::{Ds, Lws, wire};
+use lws_core::restart;
 use serde_json::{Value, json};
 
 use super::decode::{ds, lws};

@@ -1,15 +1,15 @@
 //! The result of a preview. These types define the JSON and YAML output.
 
 use anyhow::Result;
-use lws_core::forecast::restart::normalize;
 use lws_core::model::state;
+use lws_core::restart::normalize;
 use serde::Serialize;
 use serde_json::Value;
 
 use super::decode::{ds, lws};
 use crate::cluster::Kind;
-use crate::forecast::WithForecast;
 use crate::manifest::Manifest;
+use crate::prediction::WithForecast;
 
 pub(super) const PAUSE_WARNING: &str =
     "the set is paused; groups are replaced only after `kubectl lws rollout resume`";

@@ -3,8 +3,8 @@
 use anyhow::Result;
 use k8s_openapi::api::core::v1::ResourceQuota;
 use kube::api::{Api, ApiResource, GroupVersionKind, ListParams};
-use lws_core::forecast::restart::first_slice;
 use lws_core::plan::denial::ApiDenial;
+use lws_core::restart::first_slice;
 use lws_core::status::template_check;
 use serde_json::{Value, json};
 

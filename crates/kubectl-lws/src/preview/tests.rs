@@ -4,11 +4,11 @@ use serde_json::{Value, json};
 
 use super::report::{PAUSE_WARNING, Report, changes};
 use super::{offline, render};
+use crate::admission::AssumedConfig;
 use crate::fixtures::{ds_manifest, lws_manifest, merged};
-use crate::forecast::WithForecast;
 use crate::manifest::Manifest;
 use crate::output::Colors;
-use crate::validate::AssumedConfig;
+use crate::prediction::WithForecast;
 
 const IDENTITIES: [&str; 2] = ["groupIdentity: Ordinal", "groupIdentity: Hash"];
 const SURGE: &str =

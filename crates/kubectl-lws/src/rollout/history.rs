@@ -9,10 +9,10 @@ use serde_json::Value;
 use similar::TextDiff;
 
 pub use self::fetch::fetch;
-use super::pause::PAUSED;
 use crate::cluster::Cluster;
 use crate::names::Selection;
 use crate::output::{self, Colors, Format, Style, Table};
+use crate::pause::PAUSED;
 use crate::update::Update;
 
 const LIMIT_HINT: &str =

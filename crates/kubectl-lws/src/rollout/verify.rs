@@ -11,7 +11,7 @@ use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::{ds_label, label};
 use lws_api::rolescaler::DisaggregatedSetRoleScaler;
 use lws_core::model::membership::retain_members;
-use lws_core::model::{GroupView, Health, IgnoredContainers, Lws, Pod, wire};
+use lws_core::model::{Health, IgnoredContainers, Lws, Pod, wire};
 
 use crate::cluster::{Cluster, Kind};
 use crate::names::ObjectName;
@@ -126,7 +126,7 @@ pub(crate) fn ready_groups(lws: &Lws, pods: &[Pod]) -> usize {
         let index = pod.meta.label(label::GROUP_INDEX);
         groups.entry(index).or_default().push(pod);
     }
-    let ignored = IgnoredContainers::of(lws.spec.failure_policy.as_ref());
+    let ignored = IgnoredContainers::of_set(lws);
     groups
         .values()
         .filter(|pods| is_ready(pods, &ignored))
@@ -137,7 +137,7 @@ pub(crate) fn ready_groups(lws: &Lws, pods: &[Pod]) -> usize {
 fn is_ready(pods: &[&Pod], ignored: &IgnoredContainers) -> bool {
     pods.iter()
         .filter(|pod| pod.is_leader())
-        .map(|leader| GroupView::of_leader(leader).health_by_labels(pods, ignored))
+        .map(|leader| Health::of_pods(leader, pods.iter().copied(), ignored))
         .any(Health::is_serving)
 }
 

@@ -17,7 +17,7 @@ use lws_api::names::{EXHAUSTED_FINALIZER, annotation, label};
 use lws_core::controllers::awaited_domain::BLOCKED_REASONS;
 use lws_core::model;
 use lws_core::model::state::{compute_domain, reclaims};
-use lws_core::model::{Cause, GroupView, Kind, Lws, Meta, Phase, SCHEDULER_REPORT, state, wire};
+use lws_core::model::{Cause, GroupView, Kind, Lws, Meta, Phase, SCHEDULER_REPORT, state};
 use lws_core::plan::denial::{ApiDenial, WebhookFailure};
 use lws_core::plan::ownership::{ExpectedController, Ownership, classify};
 use lws_core::plan::scheduling_gate::{DEFERRED, WAITING};
@@ -35,9 +35,10 @@ use lws_core::status::template_check::TEMPLATE_REJECTED;
 
 use super::reason::Reason;
 use super::snapshot::{Snapshot, condition, events_for, is_leader, node_name, warnings};
+use crate::objects::as_cached;
 use crate::objects::{is_controlled_by, label_value, last_observed};
 use crate::output::shortened;
-use crate::rollout::pause::describe_stop;
+use crate::pause::describe_stop;
 
 /// The condition that reports whether the gang scheduling objects exist.
 const WORKLOAD_SCHEDULING: &str = "WorkloadSchedulingCreated";
@@ -414,12 +415,6 @@ pub fn pod(snapshot: &Snapshot, pod: &Pod) -> Option<Reason> {
         .or_else(|| unready(&cached, &status))
         .unwrap_or_else(|| not_started(snapshot, pod));
     Some(text.into())
-}
-
-/// Converts a pod to the form in which the manager caches it.
-pub fn as_cached(pod: &Pod) -> Option<model::Pod> {
-    let decoded: wire::WirePod = serde_json::from_str(&serde_json::to_string(pod).ok()?).ok()?;
-    Some(decoded.into())
 }
 
 /// Names a device of `pod` that its kubelet reports as Unhealthy, even if the pod works.

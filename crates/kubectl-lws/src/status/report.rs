@@ -22,9 +22,9 @@ use super::reasons;
 use super::replacements::{self, Replacement};
 use super::snapshot::{Snapshot, is_leader, is_ready, node_name};
 use crate::cluster::Kind;
+use crate::max_unavailable;
 use crate::objects::label_value;
 use crate::output::shortened;
-use crate::rollout::max_unavailable;
 
 /// The maximum number of groups without pods that a report lists.
 const MAX_EMPTY_GROUPS: usize = 10;
@@ -388,7 +388,7 @@ fn group(
     });
     // Count the ready pods directly, because a group without a leader has no `GroupView`.
     let ignored = IgnoredContainers::of(snapshot.lws.spec.failure_policy.as_ref());
-    let cached = pods.iter().filter_map(|pod| reasons::as_cached(pod));
+    let cached = pods.iter().filter_map(|pod| crate::objects::as_cached(pod));
     let ready = cached.filter(|pod| ignored.is_up(pod)).count();
     // An Ordinal group can have an entry before its leader exists.
     let name = leader.map_or_else(
@@ -404,7 +404,7 @@ fn group(
         .any(|it| it.waiting_group() == Some(&name));
     // The entry of a waiting group already explains its scheduling gate and its missing workers.
     let is_gated = leader
-        .and_then(reasons::as_cached)
+        .and_then(crate::objects::as_cached)
         .is_some_and(|it| it.is_gated());
     let is_explained = is_waiting && is_gated;
     Group {

@@ -20,9 +20,9 @@ use super::render::{self, View};
 use super::report::{Report, ds_summary};
 use super::snapshot::events_for;
 use crate::cluster::Kind;
+use crate::max_unavailable;
 use crate::output::Style;
-use crate::rollout::max_unavailable;
-use crate::rollout::pause::describe_wait;
+use crate::pause::describe_wait;
 
 /// The reason of the event for an old revision that cannot be scaled down yet. It is the only
 /// Normal event that explains why a rollout is not progressing.

@@ -134,7 +134,7 @@ fn status_and_rollout_status_agree_about_a_sidecar_that_is_down() {
             unready(),
             json!({"status": {"containerStatuses": containers}}),
         ));
-        let pods = Vec::from_iter(snapshot.pods.iter().filter_map(super::reasons::as_cached));
+        let pods = Vec::from_iter(snapshot.pods.iter().filter_map(crate::objects::as_cached));
         let ready = crate::rollout::verify::ready_groups(&snapshot.lws.clone().into(), &pods);
         let shown = tree(&report(&snapshot), false);
         assert_eq!(

@@ -14,6 +14,15 @@ use crate::apiserver::foreign_webhook::ForeignWebhook;
 use crate::apiserver::{Cascade, Key, Kind, Store};
 use crate::random::Rng;
 
+/// A release of lws whose stored format differs from the current one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Release {
+    /// 0.9.0.
+    First,
+    /// 1.0.0-lws.1.
+    Second,
+}
+
 /// The work that the upgrade of a node pool has yet to begin.
 #[derive(Clone, Debug, Default)]
 pub struct PoolUpgrade {
@@ -199,6 +208,8 @@ pub enum UserAction {
     DisruptPodOn(&'static str, PodFault),
     /// Kills the `lws-manager` replica that runs the controllers.
     CrashManager,
+    /// Rewrites all objects as this release would have stored them, and restarts the manager.
+    UpgradeFrom(Release),
     /// Shuts the active manager down gracefully. Requires leader election.
     StopManager,
     /// Changes the capacity of the nodes.

@@ -235,7 +235,11 @@ fn unready_workers(seed: u64) -> Case {
         min_rest: 2 * 3600,
         ..recommended(plain(
             seed,
-            if seed.is_multiple_of(2) { &[1] } else { &[1, 1] },
+            if seed.is_multiple_of(2) {
+                &[1]
+            } else {
+                &[1, 1]
+            },
             2,
             &[],
         ))

@@ -156,6 +156,8 @@ pub enum Incident {
     DeletedLeader,
     /// `kubectl lws rollout pause`.
     Pause,
+    /// The manager is replaced. With a release, that release has stored the objects.
+    NewManager(Option<Release>),
     /// The set gets its policies only now.
     AddPolicies,
     /// The user applies this merge patch to the set. A later rollout or scaling restores the spec.
@@ -557,6 +559,7 @@ impl Experiment {
                     let patch = json!({"metadata": {"annotations": {key: "true"}}});
                     vec![AdmittedPatch(self.key(), patch)]
                 }
+                Incident::NewManager(release) => vec![release.map_or(CrashManager, UpgradeFrom)],
                 Incident::AddPolicies => {
                     set.policies = policies;
                     vec![self.update(&set)]

@@ -14,7 +14,7 @@ mod forecast;
 
 use std::path::Path;
 
-use lws_core::forecast::{OVERRIDES_WITH_CAPACITY, OVERRIDES_WITHOUT_CAPACITY};
+use lws_forecast::{OVERRIDES_WITH_CAPACITY, OVERRIDES_WITHOUT_CAPACITY};
 
 use self::Expected::{Down, Up, Waits};
 use super::experiment::Incident::{Crash, DrainAll, Rollout, Scale};

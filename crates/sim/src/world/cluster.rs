@@ -271,6 +271,7 @@ impl World {
                 self.cached_actions.0 = 0;
             }
             UserAction::CrashManager => self.crash_active_manager(),
+            UserAction::UpgradeFrom(release) => self.upgrade_from(release),
             UserAction::StopManager => self.shut_down_active_manager(),
             UserAction::StopAllManagers(seconds) => self.stop_managers_until(after(seconds)),
             UserAction::Drain(node) => self.start_drain(node),

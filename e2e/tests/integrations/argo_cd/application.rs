@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use lws_api::names::annotation::OVERRIDES;
-use lws_core::forecast::OVERRIDES_WITH_CAPACITY;
 use lws_e2e::{
     Application, ArgoCd, DsBuilder, Kind, LwsBuilder, NamespaceState, Object, TestContext,
     on_own_cluster,
 };
+use lws_forecast::OVERRIDES_WITH_CAPACITY;
 use lws_testenv::MANUAL_STATUS;
 use serde_json::{Value, json};
 

@@ -8,12 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
 use lws_api::names::{annotation, label};
-use lws_core::forecast::OVERRIDES_WITHOUT_CAPACITY;
 use lws_e2e::fixtures::capacity::{NEW, OLD, wait_for_only};
 use lws_e2e::{
     DsBuilder, Kind, Kueue, LwsBuilder, NamespaceState, Object, QUEUE, TOPOLOGY_QUEUE, TestContext,
     URGENT, is_admitted, on_own_cluster,
 };
+use lws_forecast::OVERRIDES_WITHOUT_CAPACITY;
 use serde_json::{Value, json};
 
 const IMAGE: &str = "nginx:1.27";

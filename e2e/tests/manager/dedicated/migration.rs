@@ -200,9 +200,7 @@ fn configuration() -> Value {
 /// "With …", only the one with the heading `method` applies.
 fn guide(page: &str, method: &str) -> Result<[Tutorial; 2]> {
     let page = fs::read_to_string(workspace_root().join("docs/getting-started").join(page))?;
-    let (steps, verify) = page
-        .split_once(". Verify\n")
-        .context("no section Verify")?;
+    let (steps, verify) = page.split_once(". Verify\n").context("no section Verify")?;
     let applicable: String = steps
         .split("\n### ")
         .filter(|section| section.starts_with(method) || !section.starts_with("With "))

@@ -12,12 +12,12 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use lws_api::names::{annotation, ds_label, label};
-use lws_core::forecast::OVERRIDES_WITH_CAPACITY;
 use lws_e2e::fixtures::capacity::{NEW, OLD, is_new, pod, wait_for_bound_pods, wait_for_only};
 use lws_e2e::fixtures::starts::{Start, has_failed, run_kubelets};
 use lws_e2e::{
     DsBuilder, Kind, LwsBuilder, NamespaceState, Object, TestContext, on_shared_cluster,
 };
+use lws_forecast::OVERRIDES_WITH_CAPACITY;
 use lws_testenv::{DELETE_AFTER, START_AFTER};
 use serde_json::{Value, json};
 use tokio::time::sleep;

@@ -21,7 +21,7 @@ mod view;
 mod warnings;
 
 pub use defaults::default;
-pub(crate) use failure_policy::startup_probe_seconds;
+pub use failure_policy::startup_probe_seconds;
 pub(super) use identity::{MAX_LABEL_LENGTH, REVISION_SUFFIX_LENGTH, hash_suffix_length};
 use lws_api::names::annotation;
 pub use metadata::validate_metadata;
@@ -29,7 +29,7 @@ pub(super) use metadata::{DNS_LABEL, check_annotations, check_labels};
 pub(super) use placement::{GROUP_PLACEMENT_PATH, SUBGROUP_PLACEMENT_PATH, check_topology_key};
 pub(super) use replicas::MAX_PODS;
 use serde_json::Value;
-pub(crate) use view::{KUEUE_PARENT, KUEUE_QUEUE};
+pub use view::{KUEUE_PARENT, KUEUE_QUEUE};
 pub(super) use view::{LwsView, TEMPLATE_PATH};
 
 use super::{compute_domain, disabled, misspelled_keys, pause};

@@ -156,7 +156,7 @@ pub(super) fn has_field(kind: Kind, set: &Value, path: &str) -> bool {
 
 /// Returns the fields in the `overrides` annotation as one object, or `None` without the
 /// annotation. The object is empty if the annotation is invalid.
-pub(crate) fn keys(kind: Kind, set: &Value) -> Option<Value> {
+pub fn keys(kind: Kind, set: &Value) -> Option<Value> {
     set.get_annotation(OVERRIDES)?;
     let overrides = read(kind, set).unwrap_or_default();
     let mut keys = overrides.of_set;

@@ -117,7 +117,7 @@ proptest! {
             apply_event(&mut cache, &mut stored, event);
         }
         for group in cache.all_keys().groups {
-            let uids: Vec<_> = cache.group(&group).into_iter().flat_map(|group| group.tombstones())
+            let uids: Vec<_> = cache.cached_group(&group).into_iter().flat_map(|group| group.tombstones())
                 .map(|tombstone| tombstone.pod.meta.uid.clone()).collect();
             let leader = cache.pod(&group);
             let has_live_leader = leader.is_some_and(|leader| leader.is_leader() && !leader.meta.is_terminating());
@@ -150,7 +150,7 @@ proptest! {
                 if still_exists || !kept {
                     continue;
                 }
-                let mut tombstones = cache.group(group).into_iter().flat_map(|group| group.tombstones());
+                let mut tombstones = cache.cached_group(group).into_iter().flat_map(|group| group.tombstones());
                 prop_assert!(tombstones.any(|t| t.pod.key() == pod.key()), "no tombstone of {}", pod.key());
                 prop_assert!(triggers.groups.contains(group));
             }

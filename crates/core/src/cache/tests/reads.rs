@@ -95,7 +95,11 @@ fn group_comes_from_the_leader_annotation_or_pod_name() {
             [key(group)].into(),
             "{name} {worker_index}"
         );
-        let workers = cache.group(&key(group)).unwrap().workers(&cache).count();
+        let workers = cache
+            .cached_group(&key(group))
+            .unwrap()
+            .workers(&cache)
+            .count();
         assert_eq!(
             workers,
             usize::from(worker_index != "0"),
@@ -108,10 +112,10 @@ fn group_comes_from_the_leader_annotation_or_pod_name() {
 fn group_is_removed_with_its_last_pod() {
     let mut cache = one_group();
     cache.delete(leader(0));
-    let group = cache.group(&key("x-0")).expect("a worker is left");
+    let group = cache.cached_group(&key("x-0")).expect("a worker is left");
     assert_eq!(names(group.workers(&cache)), ["x-0-1"]);
     cache.delete(worker(0));
-    assert_eq!(cache.group(&key("x-0")), None);
+    assert_eq!(cache.cached_group(&key("x-0")), None);
     assert_eq!(cache.groups_of(&key("x")).count(), 0);
 }
 
@@ -232,8 +236,8 @@ fn leader_name_that_no_pod_can_have_is_not_indexed() {
     let name = "a".repeat(254);
     let mut cache = Cache::default();
     cache.put(worker(0).annotation(annotation::LEADER_NAME, &name));
-    assert!(cache.group(&key(&name)).is_none());
-    assert!(cache.group(&key("x-0")).is_some());
+    assert!(cache.cached_group(&key(&name)).is_none());
+    assert!(cache.cached_group(&key("x-0")).is_some());
 }
 
 #[test]

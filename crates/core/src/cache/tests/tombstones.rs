@@ -9,7 +9,7 @@ use crate::testing::{applied, deleted, relisted};
 
 /// Returns the pod name, pod UID and leader UID of each tombstone of group 0.
 fn tombstones(cache: &Cache) -> Vec<(String, String, Option<String>)> {
-    let group = cache.group(&key("x-0"));
+    let group = cache.cached_group(&key("x-0"));
     group
         .into_iter()
         .flat_map(|group| group.tombstones())
@@ -54,7 +54,7 @@ fn removing_the_labels_counts_as_a_deletion() {
     let unlabeled = worker(0).version(2).metadata(json!({"labels": null}));
     cache.delete(unlabeled);
     assert_eq!(tombstones(&cache), deleted_worker());
-    let group = cache.group(&key("x-0")).unwrap();
+    let group = cache.cached_group(&key("x-0")).unwrap();
     let tombstone = group.tombstones().next().unwrap();
     assert_eq!(
         tombstone.pod.meta.label(label::GROUP_INDEX),
@@ -67,7 +67,7 @@ fn removing_the_labels_counts_as_a_deletion() {
 fn tombstone_keeps_the_state_from_the_delete_event() {
     let mut cache = one_group();
     cache.delete(worker(0).version(2).status(json!({"reason": "Evicted"})));
-    let group = cache.group(&key("x-0")).unwrap();
+    let group = cache.cached_group(&key("x-0")).unwrap();
     assert_eq!(
         group
             .tombstones()
@@ -149,7 +149,7 @@ fn worker_without_a_live_leader_leaves_no_tombstone() {
         cache.put(worker(0));
         cache.delete(worker(0));
         assert_eq!(tombstones(&cache), []);
-        assert_eq!(cache.group(&key("x-0")).is_some(), leader.is_some());
+        assert_eq!(cache.cached_group(&key("x-0")).is_some(), leader.is_some());
     }
 }
 
@@ -195,7 +195,7 @@ fn stateful_set_cached_after_the_deletion_resolves_the_tombstone_owner() {
 #[test]
 fn tombstone_waits_for_the_stateful_set_watch() {
     let can_classify = |cache: &Cache| {
-        let group = cache.group(&key("x-0")).unwrap();
+        let group = cache.cached_group(&key("x-0")).unwrap();
         let tombstone = group.tombstones().next().unwrap();
         cache.can_classify(tombstone)
     };
@@ -222,7 +222,7 @@ fn tombstones_expire_after_their_ttl() {
     assert_eq!(tombstones(&cache), deleted_worker());
     cache.expire_tombstones(start + TOMBSTONE_TTL + Duration::from_millis(1));
     assert_eq!(tombstones(&cache), []);
-    assert!(cache.group(&key("x-0")).is_some());
+    assert!(cache.cached_group(&key("x-0")).is_some());
 }
 
 #[test]

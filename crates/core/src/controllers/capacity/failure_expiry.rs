@@ -3,7 +3,6 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -12,9 +11,9 @@ use lws_api::names::label;
 use serde_json::{Value, json};
 
 use crate::cache::Cache;
-use crate::model::availability::until_next;
+use crate::model::Timers;
 use crate::model::state::failure_log::FailureLog;
-use crate::model::{IgnoredContainers, Kind, Lws, Pod, clock};
+use crate::model::{Kind, Lws, Pod, clock};
 use crate::plan::events::{Action, Event, Reference};
 use crate::plan::{OnError, Reason, Step};
 use crate::policies::faulty_nodes::{NodeRanking, explain_avoided_nodes, has_expired};
@@ -81,13 +80,10 @@ fn good_start(pod: &Pod, sets: &[&Lws], cache: &Cache) -> Option<Timestamp> {
     let key = pod.meta.lws_key()?;
     let lws = sets.iter().find(|set| *set.key() == key)?;
     let leader = cache.leader_of(pod)?;
-    let group = cache.group_view(leader);
-    let ignored = IgnoredContainers::of(lws.spec.failure_policy.as_ref());
-    let workers = cache.workers_of(group);
-    let available = group.available_at(&workers, &ignored, lws.spec.min_ready_seconds);
-    let health = group.health_with(&workers, available.is_some());
+    let group = cache.group(leader);
+    let available = group.available_at(lws.spec.min_ready_seconds);
     // Skip a terminating pod, because it may be a worker of the group's previous leader.
-    if pod.meta.is_terminating() || !health.is_serving() {
+    if pod.meta.is_terminating() || !group.health().is_serving() {
         return None;
     }
     let ready = leader
@@ -98,10 +94,10 @@ fn good_start(pod: &Pod, sets: &[&Lws], cache: &Cache) -> Option<Timestamp> {
 
 /// Returns the status write that stores new node failures, removes expired ones, and updates
 /// `status.avoidedNodes`. Returns `None` if the status is up to date.
-pub(super) fn update(snapshot: &LogSnapshot, now: Timestamp) -> Option<Step> {
+pub(super) fn update(snapshot: &LogSnapshot, timers: &Timers) -> Option<Step> {
     let log = &snapshot.log;
     let next = FailureLog {
-        failures: within_limits(remaining(snapshot, now)),
+        failures: within_limits(remaining(snapshot, timers)),
         ..log.clone()
     };
     let mut changes = BTreeMap::new();
@@ -111,7 +107,7 @@ pub(super) fn update(snapshot: &LogSnapshot, now: Timestamp) -> Option<Step> {
             changes.insert(uid, next.map_or(Value::Null, replacement));
         }
     }
-    let ranking = NodeRanking::of(&next, None, now).names();
+    let ranking = NodeRanking::of(&next, None, timers).names();
     let avoided = Vec::from_iter(ranking.into_iter().map(str::to_owned));
     if changes.is_empty() && avoided == log.reported {
         return None;
@@ -132,21 +128,9 @@ pub(super) fn update(snapshot: &LogSnapshot, now: Timestamp) -> Option<Step> {
     Some(step.events_on_success(events).on_error(OnError::Continue))
 }
 
-/// Returns the delay until the next node failure expires. No watch event reports an expiry.
-pub(super) fn requeue_after(snapshot: &LogSnapshot, now: Timestamp) -> Option<Duration> {
-    let log = &snapshot.log;
-    let mut ends = Vec::from_iter(snapshot.good_starts.values().flatten().copied());
-    for time in log.failures.values().filter_map(|it| it.time.as_ref()) {
-        for policy in &log.policies {
-            ends.extend(time.0.checked_add(policy.period()).ok());
-        }
-    }
-    until_next(ends, now)
-}
-
 /// Returns the node failures that have not expired. A failed start no longer lists the nodes on
 /// which a group has since become available.
-fn remaining(snapshot: &LogSnapshot, now: Timestamp) -> Vec<(&String, NodeFailure)> {
+fn remaining<'a>(snapshot: &'a LogSnapshot, timers: &Timers) -> Vec<(&'a String, NodeFailure)> {
     let log = &snapshot.log;
     let Some(period) = log.policies.iter().map(AvoidNodes::period).max() else {
         return Vec::new();
@@ -154,7 +138,7 @@ fn remaining(snapshot: &LogSnapshot, now: Timestamp) -> Vec<(&String, NodeFailur
     let mut remaining = Vec::new();
     for (uid, stored) in &log.failures {
         let mut failure = stored.clone();
-        let time = failure.time.get_or_insert(Time(now)).0;
+        let time = failure.time.get_or_insert(Time(timers.now)).0;
         if snapshot
             .ever_available_revisions
             .contains(&failure.revision)
@@ -167,7 +151,7 @@ fn remaining(snapshot: &LogSnapshot, now: Timestamp) -> Vec<(&String, NodeFailur
         // Test: `later_good_start_clears_the_failed_starts_of_its_nodes`.
         let is_cleared = |node: &String| {
             let mut starts = snapshot.good_starts.get(node).into_iter().flatten();
-            stored.failed_start && starts.any(|start| (time..=now).contains(start))
+            stored.failed_start && starts.any(|start| time <= *start && timers.has_passed(*start))
         };
         failure.nodes.retain(|node| !is_cleared(node));
         if is_cleared(&failure.node) {
@@ -175,7 +159,8 @@ fn remaining(snapshot: &LogSnapshot, now: Timestamp) -> Vec<(&String, NodeFailur
         }
         let affects_new_pods =
             failure.revision.is_empty() || snapshot.used_revisions.contains(&failure.revision);
-        let is_recent = !clock::is_implausible(time, now) && !has_expired(&failure, period, now);
+        let is_recent =
+            !clock::is_implausible(time, timers.now) && !has_expired(&failure, period, timers);
         if affects_new_pods && is_recent && !failure.against().is_empty() {
             remaining.push((uid, failure));
         }

@@ -8,6 +8,7 @@ use lws_api::capacity::ReclaimStatus;
 use super::snapshot::CapacitySnapshot;
 use super::verdict::{self, ReclaimVerdict};
 use super::{failure_expiry, reclaims};
+use crate::model::Timers;
 use crate::model::{Kind, Lws, Target};
 use crate::plan::{Intent, OnError, Plan, Precondition, Reason, Step};
 use crate::status::patch::reclaims_patch;
@@ -40,12 +41,11 @@ pub fn plan(snapshot: &CapacitySnapshot, now: Timestamp) -> Plan {
     }
     // Write `status.nodeFailures` last. The write changes the set's resourceVersion, so a later
     // write of `status.reclaims` would conflict.
+    let timers = Timers::new(now);
     for log in &snapshot.failure_logs {
-        plan.steps.extend(failure_expiry::update(log, now));
-        if let Some(delay) = failure_expiry::requeue_after(log, now) {
-            plan.requeue(delay);
-        }
+        plan.steps.extend(failure_expiry::update(log, &timers));
     }
+    plan.requeue(timers.requeue_after());
     plan
 }
 

@@ -10,7 +10,7 @@ use super::failure_expiry::LogSnapshot;
 use crate::cache::Cache;
 use crate::controllers::pending_groups::{PendingGroup, pending_groups, reclaimable};
 use crate::model::state::reclaims;
-use crate::model::{Lws, Members, Placement, Pod};
+use crate::model::{Group, Lws, Placement, Pod};
 use crate::policies::capacity::{CapacityDemand, Shortages, UnscheduledRole};
 use crate::policies::disruption::surge_evictions::eviction_surge_of;
 
@@ -46,7 +46,7 @@ pub struct PendingSet {
     pub has_eviction_surge: bool,
     /// The groups that cannot serve and occupy capacity that another revision needs. Each comes
     /// with the name of the leader or set that waits for the capacity.
-    pub non_serving: Vec<(Members, Arc<str>)>,
+    pub non_serving: Vec<(Group, Arc<str>)>,
     /// Whether the set is a DisaggregatedSet role that waits for capacity and has no scheduled
     /// group.
     pub is_unscheduled_role: bool,
@@ -101,7 +101,7 @@ pub fn observe(namespace: &str, cache: &Cache) -> Option<CapacitySnapshot> {
 }
 
 impl PendingSet {
-    fn observe(lws: &Arc<Lws>, non_serving: Vec<(Members, Arc<str>)>, cache: &Cache) -> Self {
+    fn observe(lws: &Arc<Lws>, non_serving: Vec<(Group, Arc<str>)>, cache: &Cache) -> Self {
         let shortages = Shortages::observe(lws, cache);
         let pending = pending_groups(lws, &shortages, cache);
         let template = &lws.spec.leader_worker_template;
@@ -150,7 +150,7 @@ impl PendingSet {
 fn stage(
     lws: &Lws,
     reclaimed: &ReclaimedGroup,
-    eligible: &[&Members],
+    eligible: &[&Group],
     cache: &Cache,
 ) -> ReclaimStage {
     let is_reclaimed = |pod: &Pod| reclaims::names_leader(reclaimed, &pod.meta);
@@ -180,7 +180,7 @@ fn completions<'a>(lws: &'a Lws, cache: &'a Cache) -> impl Iterator<Item = Times
     cache
         .leaders_of(lws.key())
         .filter(|leader| leader.is_bound() && !leader.meta.is_terminating())
-        .filter_map(|leader| cache.members(leader).placed_at())
+        .filter_map(|leader| cache.group(leader).placed_at())
 }
 
 /// Returns the binding time of each leader whose workers the scheduler has yet to try.
@@ -189,7 +189,7 @@ fn starts<'a>(lws: &'a Lws, cache: &'a Cache) -> impl Iterator<Item = Timestamp>
         .leaders_of(lws.key())
         .filter(|leader| leader.is_bound() && !leader.meta.is_terminating())
         .filter(move |leader| {
-            let placement = cache.members(leader).placement(lws);
+            let placement = cache.group(leader).placement(lws);
             matches!(placement, Placement::AwaitingLeader | Placement::Scheduling)
         })
         .filter_map(|leader| leader.conditions.scheduled_at())

@@ -14,7 +14,7 @@ use lws_api::leaderworkerset::GroupIdentity;
 use super::snapshot::{CapacitySnapshot, PendingSet, ReclaimStage};
 use crate::controllers::pending_groups::{Amounts, DeviceRequests, PendingGroup, Share};
 use crate::model::state::{self, reclaims};
-use crate::model::{Lws, Members, Pod, Uid};
+use crate::model::{Group, Lws, Pod, Uid};
 use crate::policies::capacity::{CapacityDemand, Lack, SETTLE_TIME};
 
 /// Whether to delete a group of the namespace now, in order to reclaim its capacity.
@@ -379,7 +379,7 @@ fn choose_non_serving_group(sets: &[PendingSet], now: Timestamp) -> Option<Choic
 /// Returns whether `group` may occupy a node that became free after lws last deleted groups of
 /// `set`. Deleting `group` may then help, so the set's backoff between deletions does not apply.
 // Test: `mistyped_surge_releases_capacity_that_appears_later`.
-fn may_have_new_capacity(set: &PendingSet, group: &Members) -> bool {
+fn may_have_new_capacity(set: &PendingSet, group: &Group) -> bool {
     let Some(status) = reclaims::read(&set.lws).filter(|status| status.groups.is_empty()) else {
         return false;
     };
@@ -423,7 +423,7 @@ fn deadline(
 /// Returns the time since which `group` has been partially scheduled: one pod is bound, and another
 /// lacks capacity.
 // Test: `deadline_starts_with_the_first_binding_and_waits_for_the_scheduler`.
-fn partially_scheduled_since(group: &Members, lacking_since: Timestamp) -> Timestamp {
+fn partially_scheduled_since(group: &Group, lacking_since: Timestamp) -> Timestamp {
     let first_binding = binding_times(group).min();
     first_binding.map_or(lacking_since, |time| time.max(lacking_since))
 }
@@ -437,7 +437,7 @@ fn leader_requested_at(leader: &Pod, lws: &Lws, lacking_since: Timestamp) -> Tim
     created.min(lws.over_quota_since().unwrap_or(created))
 }
 
-fn binding_times(group: &Members) -> impl Iterator<Item = Timestamp> {
+fn binding_times(group: &Group) -> impl Iterator<Item = Timestamp> {
     group.pods().filter_map(|pod| pod.conditions.scheduled_at())
 }
 

@@ -17,7 +17,7 @@ use self::workload::ChildWorkload;
 use super::planner::LeaderOnlyReadyGroups;
 use crate::cache::Cache;
 use crate::model::numbers::{count, unsigned};
-use crate::model::{Health, IgnoredContainers, Lws, Placement, Pod};
+use crate::model::{Health, Lws, Placement, Pod};
 use crate::policies::capacity::{CapacityDemand, Pool, Shortages, UnscheduledRole, cannot_serve};
 
 /// The groups of one child LeaderWorkerSet, as read from its cached pods.
@@ -134,9 +134,8 @@ impl Observation {
     /// exist without a node. Returns false if a pod is missing from the cache, because it may
     /// already be bound.
     pub fn is_unscheduled(&self) -> bool {
-        let waits = |pod: &Arc<Pod>| {
-            pod.node.is_empty() && !pod.meta.is_terminating() && !pod.is_terminal()
-        };
+        let waits =
+            |pod: &Pod| pod.node.is_empty() && !pod.meta.is_terminating() && !pod.is_terminal();
         count(self.groups.iter()) == self.replicas
             && self.groups.iter().all(|group| {
                 group.placement == Placement::Gated
@@ -173,9 +172,7 @@ pub fn observe(child: &Lws, cache: &Cache) -> Result<Observation, String> {
     let is_scarce = cache
         .peers_of(child)
         .any(|set| cache.may_lack_capacity(set) || is_queued(set));
-    let is_not_serving = |group: &ChildGroup| {
-        !group.is_ready && cannot_serve(&cache.members(&group.leader), child, cache)
-    };
+    let is_not_serving = |group: &ChildGroup| !group.is_ready && cannot_serve(group, child, cache);
     let is_observed = !child.meta.is_terminating()
         && child.status.observed_generation >= child.meta.generation
         && workload.has_observed_replicas(replicas);
@@ -229,22 +226,14 @@ fn read_group(leader: &Arc<Pod>, child: &Lws, cache: &Cache) -> Result<ChildGrou
     if leader.group_size().is_none_or(|size| size == 0) {
         return Err(format!("leader pod {key} has no valid size annotation"));
     }
+    let group = cache.group(leader);
     let view = cache.group_view(leader);
-    let members = cache.members(leader);
-    let (placement, is_partially_scheduled) = (
-        members.placement(child),
-        members.is_partially_scheduled(child),
-    );
-    let workers = members.workers;
-    let ignored = IgnoredContainers::of(child.spec.failure_policy.as_ref());
     Ok(ChildGroup {
-        leader: leader.clone(),
         ordinal: ordinal(&key.name, &child.key().name),
-        placement,
-        is_partially_scheduled,
-        is_ready: view.are_all_pods_ready(&workers, &ignored),
-        will_remain: view.is_stable(&workers),
-        workers,
+        placement: group.placement(child),
+        is_partially_scheduled: group.is_partially_scheduled(child),
+        will_remain: view.health_with(&group.workers, true).is_serving() && view.is_observed(),
+        group,
     })
 }
 

@@ -7,9 +7,9 @@ use jiff::Timestamp;
 
 use super::output::{DsPlan, DsStatusInput};
 use super::snapshot::DsSnapshot;
-use super::timing;
 use super::verdict::{self, DsDecisions, DsVerdict};
 use super::writes::DsWrites;
+use crate::model::Timers;
 use crate::plan::Plan;
 
 /// The requeue delay while a rollout or another operation is in progress.
@@ -17,6 +17,13 @@ const IN_PROGRESS_REQUEUE: Duration = Duration::from_secs(1);
 
 /// Plans the writes of one reconcile, except those of the status.
 pub fn plan(snapshot: &DsSnapshot, now: Timestamp) -> DsPlan {
+    let timers = Timers::new(now);
+    let mut planned = plan_writes(snapshot, &timers);
+    planned.plan.requeue(timers.requeue_after());
+    planned
+}
+
+fn plan_writes(snapshot: &DsSnapshot, timers: &Timers) -> DsPlan {
     // This takes a reconcile of its own, because the later writes would conflict with it.
     let steps = snapshot.claims.finalize(&snapshot.ds);
     if !steps.is_empty() {
@@ -28,7 +35,7 @@ pub fn plan(snapshot: &DsSnapshot, now: Timestamp) -> DsPlan {
             ..DsPlan::default()
         };
     }
-    match verdict::assess(snapshot, now) {
+    match verdict::assess(snapshot, timers) {
         DsVerdict::Terminating => DsPlan::default(),
         DsVerdict::AdoptOrphans(orphans) => {
             let mut writes = DsWrites::new(snapshot);
@@ -43,20 +50,17 @@ pub fn plan(snapshot: &DsSnapshot, now: Timestamp) -> DsPlan {
             writes.into_adoption()
         }
         DsVerdict::StatusOnly(decisions) => DsPlan {
-            plan: Plan {
-                requeue_after: timing::requeue_after(snapshot, now),
-                ..Plan::default()
-            },
+            plan: Plan::default(),
             blocked: decisions.blocked_slices(),
             status_input: Some(status_input(&decisions)),
             ignored_children: None,
             scale_delays: decisions.scale_delays,
         },
-        DsVerdict::Reconcile(decisions) => reconcile(snapshot, &decisions, now),
+        DsVerdict::Reconcile(decisions) => reconcile(snapshot, &decisions, timers),
     }
 }
 
-fn reconcile(snapshot: &DsSnapshot, decisions: &DsDecisions<'_>, now: Timestamp) -> DsPlan {
+fn reconcile(snapshot: &DsSnapshot, decisions: &DsDecisions<'_>, timers: &Timers) -> DsPlan {
     let mut writes = DsWrites::new(snapshot);
     writes.report_ignored_children();
     writes.report_observation_errors();
@@ -69,12 +73,17 @@ fn reconcile(snapshot: &DsSnapshot, decisions: &DsDecisions<'_>, now: Timestamp)
     if let Some(targets) = &decisions.targets {
         writes.reconcile_slices(&decisions.slices, targets, &decisions.templates);
     }
-    writes.reconcile_disruption_budgets(&decisions.desired, now);
+    writes.reconcile_disruption_budgets(&decisions.desired, timers);
     writes.release_services();
     // Write the ControllerRevisions last, because no group depends on them.
     writes.record_history();
     writes.retry_dry_runs(&decisions.slices, &decisions.templates);
 
+    // Poll only while work is in progress. Do not poll after a failed template dry run, because a
+    // quick retry would fail too.
+    if decisions.is_in_progress() && !decisions.templates.has_failed() {
+        timers.requeue(IN_PROGRESS_REQUEUE);
+    }
     DsPlan {
         blocked: decisions.blocked_slices(),
         status_input: Some(DsStatusInput {
@@ -84,7 +93,7 @@ fn reconcile(snapshot: &DsSnapshot, decisions: &DsDecisions<'_>, now: Timestamp)
         }),
         ignored_children: writes.ignored_children.take(),
         scale_delays: decisions.scale_delays.clone(),
-        plan: writes.into_checked_plan(&decisions.scalers, requeue_after(snapshot, decisions, now)),
+        plan: writes.into_checked_plan(&decisions.scalers),
     }
 }
 
@@ -100,22 +109,4 @@ fn status_input(decisions: &DsDecisions<'_>) -> DsStatusInput {
         rejection: None,
         name_conflict: None,
     }
-}
-
-fn requeue_after(
-    snapshot: &DsSnapshot,
-    decisions: &DsDecisions<'_>,
-    now: Timestamp,
-) -> Option<Duration> {
-    let timer = timing::requeue_after(snapshot, now)
-        .into_iter()
-        .chain(snapshot.pdbs.as_ref().and_then(|it| it.requeue_after(now)))
-        .chain(decisions.scale_delays.requeue_after(now))
-        .min();
-    // Poll only while work is in progress. Do not poll after a failed template dry run, because a
-    // quick retry would fail too.
-    if !decisions.is_in_progress() || decisions.templates.has_failed() {
-        return timer;
-    }
-    Some(timer.map_or(IN_PROGRESS_REQUEUE, |timer| timer.min(IN_PROGRESS_REQUEUE)))
 }

@@ -4,9 +4,9 @@
 //! Applied separately, they would stop a running group and start another. Applied together, they
 //! only relabel a group.
 
+use crate::model::Timers;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use jiff::Timestamp;
 use lws_api::disaggregatedset::DisaggregatedSetSpec;
@@ -15,7 +15,6 @@ use super::children::DsChild;
 use super::readiness::Observation;
 use super::sub_roles::{SubRoleCounts, SubRoleState};
 use super::targets::DesiredRole;
-use crate::model::availability::until_next;
 
 /// The roles whose sub-role replica changes are being delayed.
 ///
@@ -73,11 +72,11 @@ impl ScaleDelays {
     }
 
     /// Returns `desired` without the changes whose delay is still running.
-    pub(super) fn apply(&self, desired: &[DesiredRole], now: Timestamp) -> Vec<DesiredRole> {
+    pub(super) fn apply(&self, desired: &[DesiredRole], timers: &Timers) -> Vec<DesiredRole> {
         let mut roles = desired.to_vec();
         for role in &mut roles {
             if let Some(delay) = self.0.get(&role.role)
-                && now < delay.ends_at
+                && timers.is_before(delay.ends_at)
             {
                 role.replicas = Some(delay.counts.sum());
                 for unit in &mut role.units {
@@ -87,11 +86,6 @@ impl ScaleDelays {
             }
         }
         roles
-    }
-
-    /// Returns the time until the next delay ends.
-    pub(super) fn requeue_after(&self, now: Timestamp) -> Option<Duration> {
-        until_next(self.0.values().map(|delay| delay.ends_at), now)
     }
 }
 

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use jiff::Timestamp;
 use lws_api::disaggregatedset::Role;
 use lws_api::names::ds_label;
 
@@ -15,11 +14,11 @@ use super::scale_delay::ScaleDelays;
 use super::services::DsServices;
 use super::targets::external_units;
 use crate::cache::Cache;
+use crate::model::Timers;
 use crate::model::{DomainSupport, Ds, Lws, ObjectKey, Revision, RoleScaler, state};
 use crate::policies::disruption::budget::DisruptionBudgets;
 use crate::policies::disruption::surge_evictions::SurgeEvictions;
 use crate::resources::{child_lws, role_scaler};
-use crate::status::conditions::{STALLED, find_true};
 
 /// The input of one reconcile.
 #[derive(Clone, Debug, PartialEq)]
@@ -90,16 +89,14 @@ impl DsSnapshot {
     /// Checks whether the start of a rollout must wait until a child has replaced a group that is
     /// being evicted. All slices wait, because starting the rollout in one slice would cancel these
     /// replacements in every slice.
-    pub(super) fn awaits_surge_eviction(&self, now: Timestamp) -> bool {
-        let is_stalled = find_true(&self.ds.status.conditions, STALLED).is_some();
-        let is_awaited = |surge_evictions: &SurgeEvictions| {
-            surge_evictions.rollout_wait(is_stalled, now).is_some()
-        };
+    pub(super) fn awaits_surge_eviction(&self, timers: &Timers) -> bool {
+        let is_stalled = self.ds.status.record.phase.is_stalled();
+        let is_awaited = |child: &SurgeEvictions| child.delays_rollout(is_stalled, timers);
         let may_serve = |role: &DsChild| {
             let mut groups = self.observation(role).into_iter().flat_map(|it| &it.groups);
             role.replicas() == 0
                 || role.lws.status.ready_replicas > 0
-                || groups.any(|group| group.is_newly_unready(now))
+                || groups.any(|group| group.is_newly_unready(timers))
         };
         let serves = |child: &DsChild| {
             let roles = self.children.in_slice(child.slice);

@@ -10,15 +10,17 @@ mod scaler;
 
 use jiff::Timestamp;
 use lws_api::disaggregatedset::{DisaggregatedSetStatus, ReplicaStatus};
+use lws_api::record::StatusRecord;
 
 use self::conditions::DsHealth;
 use super::events;
 use super::output::DsPlan;
 use super::snapshot::DsSnapshot;
 use super::targets::DesiredRole;
+use crate::model::Timers;
 use crate::model::{Kind, Target};
 use crate::plan::outcome::Outcome;
-use crate::plan::{Intent, Precondition, Purpose, Reason, Step};
+use crate::plan::{Intent, Plan, Precondition, Purpose, Reason, Step};
 use crate::policies::disruption::budget;
 use crate::status::conditions::{ConditionDetail, surge_eviction_wait_event};
 use crate::status::patch::ds_status_patch;
@@ -30,6 +32,20 @@ pub fn plan_status(
     plan: &DsPlan,
     outcome: &Outcome,
     now: Timestamp,
+) -> Plan {
+    let timers = Timers::new(now);
+    Plan {
+        steps: status_steps(snapshot, plan, outcome, &timers),
+        requeue_after: timers.requeue_after(),
+        ..Plan::default()
+    }
+}
+
+fn status_steps(
+    snapshot: &DsSnapshot,
+    plan: &DsPlan,
+    outcome: &Outcome,
+    timers: &Timers,
 ) -> Vec<Step> {
     let Some(status_input) = &plan.status_input else {
         return Vec::new();
@@ -41,7 +57,7 @@ pub fn plan_status(
     }
     let mut steps = Vec::new();
     for (unit, scaler) in status_input.scalers.usable() {
-        steps.extend(scaler::status_step(snapshot, unit, scaler, now));
+        steps.extend(scaler::status_step(snapshot, unit, scaler, timers));
     }
 
     let failure = failure::replica_failure(snapshot, plan, status_input, outcome);
@@ -49,7 +65,7 @@ pub fn plan_status(
         &snapshot.target.revision,
         snapshot.ds.status.dry_run_failure.as_ref(),
         status_input.rejection.as_ref(),
-        now,
+        timers,
     );
     let status = DisaggregatedSetStatus {
         dry_run_failure: dry_run.failure,
@@ -60,14 +76,14 @@ pub fn plan_status(
             failure,
             dry_run.stalled,
             status_input.remedy.as_deref(),
-            now,
+            timers,
         )
     };
     let precondition = match patched_version(plan, outcome) {
         Some(version) => Precondition::unchanged_since(&snapshot.ds.meta, version.into()),
         None => Precondition::unchanged(&snapshot.ds.meta),
     };
-    steps.extend(ds_status_step(snapshot, precondition, status, now));
+    steps.extend(ds_status_step(snapshot, precondition, status, timers));
     steps
 }
 
@@ -82,10 +98,10 @@ fn ds_status(
     failure: Option<ConditionDetail>,
     stalled: Option<ConditionDetail>,
     remedy: Option<&str>,
-    now: Timestamp,
+    timers: &Timers,
 ) -> DisaggregatedSetStatus {
     let generation = snapshot.ds.meta.generation;
-    let role_statuses = replicas::role_statuses(snapshot, desired, now);
+    let role_statuses = replicas::role_statuses(snapshot, desired, timers);
     let roles = || role_statuses.iter().map(|role| &role.total);
     let sum = |count: fn(&ReplicaStatus) -> i32| roles().map(count).fold(0, i32::saturating_add);
     let mut status = DisaggregatedSetStatus {
@@ -101,13 +117,17 @@ fn ds_status(
         waiting_slices: Vec::new(),
         avoided_nodes: snapshot.ds.status.avoided_nodes.clone(),
         node_failures: snapshot.ds.status.node_failures.clone(),
+        record: StatusRecord::default(),
         conditions: Vec::new(),
     };
     let entries = status.entries();
-    let health = DsHealth::assess(snapshot, &entries, desired, failure, stalled, remedy, now);
-    status.conditions = conditions::conditions(snapshot, &entries, &health, now);
+    let health = DsHealth::assess(
+        snapshot, &entries, desired, failure, stalled, remedy, timers,
+    );
+    status.conditions = conditions::conditions(snapshot, &entries, &health, timers.now);
     status.state =
-        conditions::report_state(snapshot, &entries, remedy, &mut status.conditions, now);
+        conditions::report_state(snapshot, &entries, remedy, &mut status.conditions, timers);
+    status.record = health.record(snapshot, timers);
     status.rollout_progress = health.progress;
     status
 }
@@ -132,14 +152,14 @@ fn ds_status_step(
     snapshot: &DsSnapshot,
     precondition: Precondition,
     mut status: DisaggregatedSetStatus,
-    now: Timestamp,
+    timers: &Timers,
 ) -> Option<Step> {
     let ds = &*snapshot.ds;
     let event = ds
         .unsupported
-        .report(ds, ds.meta.generation, &mut status.conditions, now);
+        .report(ds, ds.meta.generation, &mut status.conditions, timers.now);
     let ignored_policy =
-        budget::update_condition(snapshot.pdbs.as_ref(), &mut status.conditions, now);
+        budget::update_condition(snapshot.pdbs.as_ref(), &mut status.conditions, timers.now);
     if status == ds.status {
         return None;
     }

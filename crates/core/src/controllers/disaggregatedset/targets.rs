@@ -21,7 +21,8 @@ pub struct ScalingUnit {
 }
 
 impl ScalingUnit {
-    pub(crate) fn new(role: &str, sub_role: Option<&str>) -> Self {
+    /// Names a role, or one of its sub-roles.
+    pub fn new(role: &str, sub_role: Option<&str>) -> Self {
         Self {
             role: role.into(),
             sub_role: sub_role.map(Into::into),

@@ -4,9 +4,7 @@
 //! one is not stalled.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
-use jiff::Timestamp;
 use lws_api::disaggregatedset::Role;
 use lws_api::progress::RolloutProgress;
 
@@ -15,9 +13,9 @@ use super::readiness::ChildGroup;
 use super::scalers::Scalers;
 use super::snapshot::DsSnapshot;
 use super::targets::desired_roles;
-use crate::model::availability::until_next;
+use crate::model::Timers;
 use crate::model::numbers::unsigned;
-use crate::status::progress::{ObservedRollout, exceeded, time_left};
+use crate::status::progress::{ObservedRollout, exceeded};
 
 /// Checks whether a new group is ready, but not yet for `minReadySeconds`. A rollout must not rely
 /// on it yet.
@@ -30,15 +28,15 @@ pub(super) fn awaits_min_ready(
     snapshot: &DsSnapshot,
     child: &DsChild,
     group: &ChildGroup,
-    now: Timestamp,
+    timers: &Timers,
 ) -> bool {
     let role = snapshot.role(child.role());
     let minimum = role.and_then(|role| snapshot.ds.spec.min_ready_seconds_for(role));
-    snapshot.is_target(child) && group.is_ready && !group.is_available(minimum, now)
+    snapshot.is_target(child) && group.is_ready && !group.is_available(minimum, timers)
 }
 
 /// Checks whether all new groups of a slice are ready, but some not yet for `minReadySeconds`.
-pub(super) fn slice_awaits_min_ready(snapshot: &DsSnapshot, slice: u32, now: Timestamp) -> bool {
+pub(super) fn slice_awaits_min_ready(snapshot: &DsSnapshot, slice: u32, timers: &Timers) -> bool {
     let mut is_waiting = false;
     for child in snapshot.children.in_slice(slice) {
         if !snapshot.is_target(child) {
@@ -53,7 +51,7 @@ pub(super) fn slice_awaits_min_ready(snapshot: &DsSnapshot, slice: u32, now: Tim
         is_waiting |= observation
             .groups
             .iter()
-            .any(|group| awaits_min_ready(snapshot, child, group, now));
+            .any(|group| awaits_min_ready(snapshot, child, group, timers));
     }
     is_waiting
 }
@@ -64,9 +62,9 @@ pub(super) fn slice_awaits_min_ready(snapshot: &DsSnapshot, slice: u32, now: Tim
 pub(super) fn track(
     snapshot: &DsSnapshot,
     is_complete: bool,
-    now: Timestamp,
+    timers: &Timers,
 ) -> Option<RolloutProgress> {
-    if (snapshot.is_paused() || snapshot.awaits_surge_eviction(now)) && !is_complete {
+    if (snapshot.is_paused() || snapshot.awaits_surge_eviction(timers)) && !is_complete {
         return None;
     }
     let ds = &snapshot.ds;
@@ -76,7 +74,7 @@ pub(super) fn track(
         .iter()
         .find_map(|role| ds.spec.progress_deadline_for(role));
     let stored = ds.status.rollout_progress.as_ref();
-    observe_rollout(snapshot, is_complete).track(stored, any_deadline, now)
+    observe_rollout(snapshot, is_complete).track(stored, any_deadline, timers.now)
 }
 
 fn observe_rollout(snapshot: &DsSnapshot, is_complete: bool) -> ObservedRollout {
@@ -131,9 +129,9 @@ fn desired_groups(snapshot: &DsSnapshot) -> u32 {
 
 /// Checks whether an unfinished rollout has missed its progress deadline. It includes progress that
 /// the status does not show yet, such as progress while the controller was down.
-pub(super) fn is_past_deadline(snapshot: &DsSnapshot, now: Timestamp) -> bool {
-    let progress = track(snapshot, false, now);
-    exceeded(progress.as_ref(), deadline(snapshot), now).is_some()
+pub(super) fn is_past_deadline(snapshot: &DsSnapshot, timers: &Timers) -> bool {
+    let progress = track(snapshot, false, timers);
+    exceeded(progress.as_ref(), deadline(snapshot), timers).is_some()
 }
 
 /// Returns the longest `progressDeadlineSeconds` among the roles that have unavailable new groups.
@@ -151,25 +149,4 @@ pub(super) fn deadline(snapshot: &DsSnapshot) -> Option<i32> {
         .filter(|role| !awaits_groups || is_awaited(role))
         .filter_map(|role| spec.progress_deadline_for(role))
         .max()
-}
-
-/// Returns the delay until the progress deadline passes or a group reaches `minReadySeconds`.
-/// Children whose pods were not read are skipped, because their own status update triggers a
-/// reconcile.
-pub(super) fn requeue_after(snapshot: &DsSnapshot, now: Timestamp) -> Option<Duration> {
-    let mut times = Vec::new();
-    for child in &snapshot.children.list {
-        let Some(observation) = snapshot.observation(child) else {
-            continue;
-        };
-        for group in &observation.groups {
-            times.extend(group.available_at(child.lws.spec.min_ready_seconds));
-        }
-    }
-    let progress = snapshot.ds.status.rollout_progress.as_ref();
-    let until_deadline = time_left(progress, deadline(snapshot), now);
-    [until_next(times, now), until_deadline]
-        .into_iter()
-        .flatten()
-        .min()
 }

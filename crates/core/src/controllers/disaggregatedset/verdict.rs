@@ -8,7 +8,7 @@ mod orphans;
 mod slices;
 mod template_check;
 
-use jiff::Timestamp;
+use crate::model::Timers;
 
 pub(super) use self::limits::{resolve_limits, role_and_replicas, saturating_u32};
 pub(super) use self::orphans::DsOrphans;
@@ -70,7 +70,7 @@ pub(super) enum MissingScaler {
 }
 
 /// Chooses the action for this reconcile. The first rule that applies wins.
-pub(super) fn assess(snapshot: &DsSnapshot, now: Timestamp) -> DsVerdict<'_> {
+pub(super) fn assess<'a>(snapshot: &'a DsSnapshot, timers: &Timers) -> DsVerdict<'a> {
     if snapshot.ds.meta.is_terminating() {
         return DsVerdict::Terminating;
     }
@@ -79,7 +79,7 @@ pub(super) fn assess(snapshot: &DsSnapshot, now: Timestamp) -> DsVerdict<'_> {
     // Tests: `nothing_is_adopted_while_the_spec_is_undecodable`,
     // `nothing_is_deleted_while_an_own_scaler_is_undecodable`.
     if has_undecodable_spec(snapshot) {
-        return DsVerdict::StatusOnly(DsDecisions::new(snapshot, now));
+        return DsVerdict::StatusOnly(DsDecisions::new(snapshot, timers));
     }
     let orphans = DsOrphans::find(snapshot);
     if !orphans.is_empty() {
@@ -89,13 +89,13 @@ pub(super) fn assess(snapshot: &DsSnapshot, now: Timestamp) -> DsVerdict<'_> {
         return DsVerdict::AdoptRevision;
     }
     if allows_only_status(snapshot) {
-        return DsVerdict::StatusOnly(DsDecisions::new(snapshot, now));
+        return DsVerdict::StatusOnly(DsDecisions::new(snapshot, timers));
     }
-    DsVerdict::Reconcile(DsDecisions::new(snapshot, now))
+    DsVerdict::Reconcile(DsDecisions::new(snapshot, timers))
 }
 
 impl<'a> DsDecisions<'a> {
-    fn new(snapshot: &'a DsSnapshot, now: Timestamp) -> Self {
+    fn new(snapshot: &'a DsSnapshot, timers: &Timers) -> Self {
         let ds = &snapshot.ds;
         let scalers = Scalers::new(ds, &snapshot.scalers);
         let desired = targets::desired_roles(&ds.spec, |unit| scalers.replicas(unit));
@@ -103,10 +103,10 @@ impl<'a> DsDecisions<'a> {
         let is_rollout = snapshot.has_old_children();
         let scale_delays = snapshot
             .scale_delays
-            .next(&ds.spec, &children, is_rollout, &desired, now);
-        let targets = targets::targets(&ds.spec, &scale_delays.apply(&desired, now));
+            .next(&ds.spec, &children, is_rollout, &desired, timers.now);
+        let targets = targets::targets(&ds.spec, &scale_delays.apply(&desired, timers));
         let (slices, templates) = match &targets {
-            Some(targets) => slices::decide(snapshot, targets, now),
+            Some(targets) => slices::decide(snapshot, targets, timers),
             None => (Vec::new(), DsTemplateCheck::NotNeeded),
         };
         Self {

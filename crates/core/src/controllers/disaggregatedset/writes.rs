@@ -9,7 +9,6 @@ mod in_place;
 mod patches;
 mod slices;
 
-use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 
 pub(super) use self::builder::DsWrites;
@@ -19,6 +18,7 @@ use super::scalers::Scalers;
 use super::targets::{DesiredRole, RoleTarget, ScalingUnit};
 use super::verdict::{DsOrphans, MissingScaler};
 use super::{events, revision, scalers};
+use crate::model::Timers;
 use crate::model::{Kind, Meta, RoleScaler, state};
 use crate::plan::events::{Action, Event};
 use crate::plan::metadata_patch::MetadataPatch;
@@ -140,7 +140,7 @@ impl DsWrites<'_> {
     }
 
     /// Sizes the PodDisruptionBudgets for the `desired` replicas in every slice.
-    pub fn reconcile_disruption_budgets(&mut self, desired: &[DesiredRole], now: Timestamp) {
+    pub fn reconcile_disruption_budgets(&mut self, desired: &[DesiredRole], timers: &Timers) {
         let snapshot = self.snapshot;
         let slices = snapshot.slices();
         let replicas = |name: &str| {
@@ -160,7 +160,7 @@ impl DsWrites<'_> {
         let Some(pdbs) = &self.snapshot.pdbs else {
             return;
         };
-        for write in pdbs.writes(replicas, now) {
+        for write in pdbs.writes(replicas, timers) {
             match write {
                 PdbWrite::CheckOwner => self.push_guarded(pdbs.step(write)),
                 PdbWrite::Create(..) => {

@@ -8,7 +8,8 @@ mod workers;
 use self::obstacle::Obstacle;
 use self::service::ServiceWrite;
 pub(super) use self::workers::Workers;
-use super::context::{GroupContext, Timers};
+use super::context::GroupContext;
+use crate::model::Timers;
 use crate::plan::events::Event;
 use crate::plan::{Plan, Step};
 
@@ -32,7 +33,7 @@ enum Preparation<'a> {
 
 /// Decides which writes the group's Service, PodGroups and worker StatefulSet need. Stops at the
 /// first object that cannot be created yet.
-pub(super) fn assess<'a>(group: &GroupContext<'a>, timers: &mut Timers) -> GroupChildren<'a> {
+pub(super) fn assess<'a>(group: &GroupContext<'a>, timers: &Timers) -> GroupChildren<'a> {
     let mut preparations = Vec::new();
     let unprepared = |preparations, gang_warning, obstacle| GroupChildren {
         preparations,

@@ -3,9 +3,7 @@
 use std::borrow::Cow;
 use std::error::Error as _;
 use std::sync::Arc;
-use std::time::Duration;
 
-use jiff::{SignedDuration, Timestamp};
 use lws_api::failure::FailurePolicy;
 use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSetSpec, RestartPolicy, StartupPolicy};
 use lws_api::names::{annotation, label};
@@ -20,10 +18,6 @@ use crate::plan::PlanError;
 use crate::plan::events::{Action, Event};
 use crate::plan::ownership::ExpectedController;
 use crate::resources::group_size;
-
-/// The maximum requeue delay. It is capped because deadlines are computed from stored timestamps,
-/// which can be far in the future.
-const MAX_REQUEUE_DELAY: Duration = Duration::from_secs(24 * 3600);
 
 /// A group whose leader belongs to an existing LeaderWorkerSet.
 pub(super) struct GroupContext<'a> {
@@ -60,8 +54,9 @@ impl<'a> GroupContext<'a> {
             self.spec = Cow::Owned(spec);
         }
         if self.lws.unsupported.blocks_recreation() {
-            // Never recreate the group, because this version of lws does not understand the restart
-            // policy or a failure rule.
+            // Recreate no group for a pod failure, because this version of lws does not understand
+            // the restart policy or a failure rule. A reclaim, a split gang and an exited Hash
+            // leader depend on neither, and still recreate the group.
             self.spec.to_mut().leader_worker_template.restart_policy = Some(RestartPolicy::None);
         }
         Ok(self)
@@ -221,57 +216,5 @@ fn restore_error(error: &RestoreError) -> PlanError {
     match error.source() {
         Some(source) => PlanError::new(format!("{error}: {source}")),
         None => PlanError::new(error.to_string()),
-    }
-}
-
-/// The current time, and the shortest requeue delay that any decision in this reconcile has
-/// requested.
-pub(super) struct Timers {
-    pub now: Timestamp,
-    requeue_after: Option<Duration>,
-}
-
-impl Timers {
-    pub(super) fn new(now: Timestamp) -> Self {
-        Self {
-            now,
-            requeue_after: None,
-        }
-    }
-
-    /// Requests another reconcile after at most `delay`.
-    pub(super) fn requeue(&mut self, delay: Duration) {
-        if self.requeue_after.is_none_or(|earlier| delay < earlier) {
-            self.requeue_after = Some(delay);
-        }
-    }
-
-    /// Returns whether `delay` has passed since `start`, and otherwise requeues for that moment.
-    pub(super) fn has_expired(&mut self, start: Timestamp, delay: SignedDuration) -> bool {
-        let remaining = start.duration_since(self.now).saturating_add(delay);
-        if remaining.is_positive() {
-            self.requeue(remaining.unsigned_abs().min(MAX_REQUEUE_DELAY));
-            return false;
-        }
-        true
-    }
-
-    /// Returns the shortest delay that was requested.
-    pub(super) fn requeue_after(&self) -> Option<Duration> {
-        self.requeue_after
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn earliest_timer_sets_the_requeue_delay() {
-        let mut timers = Timers::new(Timestamp::UNIX_EPOCH);
-        for seconds in [20, 10, 30] {
-            timers.requeue(Duration::from_secs(seconds));
-        }
-        assert_eq!(timers.requeue_after(), Some(Duration::from_secs(10)));
     }
 }

@@ -9,15 +9,16 @@ use jiff::{SignedDuration, Timestamp};
 use lws_api::failure::{FailureAction, FailurePolicy};
 use lws_api::names::label;
 
-use super::context::{GroupContext, Timers};
-use super::failure::{FailureKind, PodFailure};
+use super::context::GroupContext;
+use super::failure::PodFailure;
 use super::node_loss::LostPod;
 use super::snapshot::{GroupSnapshot, was_worker_of};
 use super::{leader_exit, rules};
 use crate::cache::{Tombstone, leader_name};
+use crate::model::Timers;
 use crate::model::state::{self, WorkerRecord};
 use crate::model::{GroupView, Lws, Phase, Pod, Uid};
-use crate::plan::PlanError;
+use crate::plan::{FailureKind, PlanError};
 
 /// Under `RecreateGroupAfterStart`, a group that has not started fails once kubelets have rejected
 /// the same worker this many times.
@@ -66,7 +67,7 @@ pub(super) fn detect<'a>(group: &GroupContext<'a>) -> Detection<'a> {
     // based on the leader's annotation, because the pod that failed may be gone by now.
     // Test: `backoff_continues_without_the_tombstone`.
     if group.leader.is_recreate_pending() {
-        detection.failed = Some(PodFailure::new(group.leader, FailureKind::RecreatePending));
+        detection.failed = Some(PodFailure::new(group.leader, FailureKind::BackoffEnded));
         return detection;
     }
     // With Hash identity, report an exited leader as the failure, even if its workers have crashed
@@ -247,7 +248,7 @@ fn select<'a>(
         .map(|failed| failed.pod.earliest_disruption())
         .min();
     if let Some(disrupted_at) = first_disruption {
-        failures.retain(|failed| match (failed.kind, failed.time(), disrupted_at) {
+        failures.retain(|failed| match (&failed.kind, failed.time(), disrupted_at) {
             (FailureKind::Restarted, Some(crashed), Some(disrupted)) => crashed < disrupted,
             // If the time of the crash or of the eviction is unknown, assume that the crash came
             // later and ignore it. An eviction must not use up `maxGroupRestarts` or trigger a
@@ -293,7 +294,7 @@ fn is_pending(group: &GroupContext<'_>, failed: &Pod) -> bool {
 /// recreate every group.
 pub(super) fn exceeded_deadline<'a>(
     group: &GroupContext<'a>,
-    timers: &mut Timers,
+    timers: &Timers,
 ) -> Option<(PodFailure<'a>, Timestamp)> {
     let policy = group.failure_policy()?;
     if awaits_node(group, policy) {

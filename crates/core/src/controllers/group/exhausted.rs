@@ -93,11 +93,7 @@ pub(super) fn terminate(
             steps.push(steps::patch_pod(pod, body, Reason::LimitReached));
         }
     }
-    steps.extend(recreate::after_failure(
-        group,
-        &Removal::Exhausted(cause),
-        now,
-    ));
+    steps.extend(recreate::steps(group, &Removal::Exhausted(cause), now));
     steps
 }
 

@@ -6,10 +6,10 @@
 
 use std::time::Duration;
 
-use super::context::Timers;
 use super::snapshot::GroupSnapshot;
 use super::steps;
 use crate::controllers::removal::Removal;
+use crate::model::Timers;
 use crate::model::{FOREGROUND_FINALIZER, Kind, Lws, Pod, StatefulSet};
 use crate::plan::ownership::is_worker_sts;
 use crate::plan::{OnError, Reason, Step};
@@ -34,7 +34,7 @@ pub(super) enum StalledDeletion<'a> {
 /// LeaderWorkerSet.
 pub(super) fn stalled_deletions<'a>(
     snapshot: &'a GroupSnapshot,
-    timers: &mut Timers,
+    timers: &Timers,
 ) -> Vec<StalledDeletion<'a>> {
     let mut stalled = Vec::new();
     for sts in &snapshot.controllers {

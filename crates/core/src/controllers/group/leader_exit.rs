@@ -11,13 +11,15 @@ use jiff::SignedDuration;
 use lws_api::failure::{FailureAction, RecentFailure};
 use lws_api::names::label;
 
-use super::context::{GroupContext, Timers};
-use super::failure::{FailureKind, PodFailure, status_entry};
+use super::context::GroupContext;
+use super::failure::{PodFailure, status_entry};
 use super::respond::remaining_backoff;
 use super::rules;
 use super::snapshot::GroupSnapshot;
+use crate::model::Timers;
 use crate::model::state::RestartCounts;
 use crate::model::{Pod, Uid};
+use crate::plan::FailureKind;
 
 /// How long the cache remembers a failed, deleted leader while no replacement appears. After a
 /// scale-down, for example, none ever does.
@@ -61,7 +63,7 @@ pub(super) fn failure<'a>(group: &GroupContext<'_>, leader: &'a Pod) -> PodFailu
     };
     PodFailure {
         action,
-        ..PodFailure::new(leader, FailureKind::Terminal)
+        ..PodFailure::new(leader, FailureKind::Terminated)
     }
 }
 
@@ -126,7 +128,7 @@ pub(super) fn inherited<'a>(group: &GroupContext<'a>, timers: &Timers) -> Option
 /// Returns the `status.recentFailures` entry for the group's previous leader, if that leader failed
 /// (Ordinal identity only).
 pub(super) fn predecessor_entry(snapshot: &GroupSnapshot) -> Option<RecentFailure> {
-    let failure = PodFailure::new(predecessor(snapshot)?, FailureKind::Terminal);
+    let failure = PodFailure::new(predecessor(snapshot)?, FailureKind::Terminated);
     // Use a stored timestamp instead of the current time, so that a new manager does not list the
     // same failure twice.
     let replaced_at = snapshot.leader.as_ref()?.meta.creation_timestamp;
@@ -145,7 +147,7 @@ pub(super) fn predecessor_entry(snapshot: &GroupSnapshot) -> Option<RecentFailur
 pub(super) fn handled_leader(
     snapshot: &GroupSnapshot,
     is_reported: bool,
-    timers: &mut Timers,
+    timers: &Timers,
 ) -> Option<Uid> {
     let failed = &snapshot.failed_leader.as_ref()?.meta;
     if !is_reported

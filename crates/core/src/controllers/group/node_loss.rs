@@ -17,17 +17,15 @@ use jiff::{SignedDuration, Timestamp};
 use lws_api::failure::FailurePolicy;
 use lws_api::leaderworkerset::GroupIdentity;
 
-use super::context::{GroupContext, Timers};
+use super::context::GroupContext;
 use super::snapshot::GroupSnapshot;
 use super::steps;
 use crate::controllers::removal::{Removal, verify_node};
+use crate::model::Timers;
 use crate::model::membership::{is_leader, is_worker};
 use crate::model::{FOREGROUND_FINALIZER, Lws, NodeState, Phase, Pod, StatefulSet};
-use crate::plan::{OnError, PodFailureCause, PodFailureKind, Reason, Requirement, Step};
+use crate::plan::{FailureKind, NODE_LOST, OnError, PodFailureCause, Reason, Requirement, Step};
 use crate::policies::capacity::node_pool::has_explicit_delay;
-
-/// The failure reason that is reported for a lost node.
-pub(super) const NODE_LOST: &str = "NodeLost";
 
 /// A pod on a *lost* node: one that is not Ready or was deleted.
 #[derive(Clone, Copy)]
@@ -48,7 +46,7 @@ impl<'a> LostPod<'a> {
         let cause = PodFailureCause {
             pod: self.pod.key().name.clone(),
             node: self.pod.node.clone(),
-            kind: PodFailureKind::Disrupted(NODE_LOST.into()),
+            kind: FailureKind::Disrupted(NODE_LOST.into()),
             container: None,
             message: Box::default(),
         };
@@ -110,7 +108,7 @@ impl<'a> LostPod<'a> {
         snapshot: &GroupSnapshot,
         start: Timestamp,
         delay: SignedDuration,
-        timers: &mut Timers,
+        timers: &Timers,
     ) -> bool {
         let Some(stable_since) = snapshot.lost_nodes.cluster_stable_since else {
             return false;
@@ -140,7 +138,7 @@ fn policy(lws: &Lws) -> Option<&FailurePolicy> {
 pub(super) fn lost_member<'a>(
     group: &GroupContext<'a>,
     has_failed: bool,
-    timers: &mut Timers,
+    timers: &Timers,
 ) -> Option<LostPod<'a>> {
     let snapshot = group.snapshot;
     if snapshot.lost_nodes.is_empty() {
@@ -206,7 +204,7 @@ fn has_waited(
     snapshot: &GroupSnapshot,
     lost: LostPod<'_>,
     after: SignedDuration,
-    timers: &mut Timers,
+    timers: &Timers,
 ) -> bool {
     let since = lost.since(snapshot, timers.now);
     let start = lost.pod.meta.creation_timestamp.unwrap_or(since).max(since);
@@ -244,10 +242,7 @@ pub(super) enum StuckPod<'a> {
 ///   PersistentVolumeClaims.
 /// - Force deletions of terminating pods.
 // Test: `workers_of_a_stuck_leader_are_kept_while_their_deletion_would_delete_claims`.
-pub(super) fn stuck_pods<'a>(
-    snapshot: &'a GroupSnapshot,
-    timers: &mut Timers,
-) -> Vec<StuckPod<'a>> {
+pub(super) fn stuck_pods<'a>(snapshot: &'a GroupSnapshot, timers: &Timers) -> Vec<StuckPod<'a>> {
     let mut stuck = Vec::new();
     if let Some(sts) = snapshot.worker_sts_awaiting_collection()
         && !snapshot.endangers_claims
@@ -269,7 +264,7 @@ pub(super) fn stuck_pods<'a>(
 // Tests: `workers_of_a_leader_terminating_on_a_lost_node_are_deleted_without_a_policy`,
 // `workers_do_not_wait_for_a_leader_that_was_deleted_while_unreachable`,
 // `workers_are_left_to_kubernetes_if_it_is_about_to_delete_them`.
-fn due_leader<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> Option<LostPod<'a>> {
+fn due_leader<'a>(snapshot: &'a GroupSnapshot, timers: &Timers) -> Option<LostPod<'a>> {
     let leader = LostPod::find(snapshot, snapshot.leader.as_ref()?)?;
     let deadline = leader.pod.meta.deletion_timestamp?;
     let deleted_at = leader.pod.deleted_at()?;
@@ -290,7 +285,7 @@ fn due_leader<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> Option<Lo
 /// `nodeLost.afterSeconds`. The caller then deletes the workers, so that the group recovers from
 /// the lost node as fast as a running group would.
 // Test: `workers_of_an_evicted_leader_stop_when_a_lost_node_would_recreate_the_group`.
-fn due_member<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> Option<LostPod<'a>> {
+fn due_member<'a>(snapshot: &'a GroupSnapshot, timers: &Timers) -> Option<LostPod<'a>> {
     let (lws, leader) = (snapshot.owning_lws()?, snapshot.leader.as_ref()?);
     // If the leader is being deleted in the foreground, the garbage collector already deletes the
     // workers.
@@ -310,7 +305,7 @@ fn due_member<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> Option<Lo
 fn unreachable_pod<'a>(
     snapshot: &'a GroupSnapshot,
     pod: &'a Pod,
-    timers: &mut Timers,
+    timers: &Timers,
 ) -> Option<StuckPod<'a>> {
     let deadline = pod.meta.deletion_timestamp?;
     let lws = snapshot.owning_lws()?;

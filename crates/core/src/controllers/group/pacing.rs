@@ -184,17 +184,17 @@ fn candidates<'a>(
 }
 
 fn has_lost_node(leader: &Arc<Pod>, cache: &Cache) -> bool {
-    let workers = cache.members(leader).workers;
+    let workers = cache.group(leader).workers;
     !cache.lost_nodes(workers.iter().chain([leader])).is_empty()
 }
 
 /// Returns the groups whose `unreadyDeadlineSeconds` is running, each as the time at which it
 /// became unready and its leader.
 fn unready_groups(lws: &Lws, cache: &Cache) -> Vec<(Timestamp, ObjectKey)> {
-    let ignored = IgnoredContainers::of(lws.spec.failure_policy.as_ref());
+    let ignored = IgnoredContainers::of_set(lws);
     let mut groups = Vec::new();
     for leader in candidates(lws, true, cache) {
-        let group = cache.members(leader);
+        let group = cache.group(leader);
         if let Some(since) =
             GroupView::of_leader(leader).unready_since(group.pods(), &ignored, Timestamp::MAX)
             && !has_lost_node(leader, cache)
@@ -230,13 +230,13 @@ fn earlier_start(
 /// Returns the time from which a group's startup deadline counts, or `None` while a worker pod is
 /// still missing.
 fn starting_since(lws: &Lws, leader: &Arc<Pod>, cache: &Cache) -> Option<Timestamp> {
-    let group = cache.members(leader);
+    let group = cache.group(leader);
     if cache.worker_sts_of(leader).is_some()
         && !GroupView::of_leader(leader).has_all_workers(&group.workers)
     {
         return None;
     }
-    let ignored = IgnoredContainers::of(lws.spec.failure_policy.as_ref());
+    let ignored = IgnoredContainers::of_set(lws);
     GroupView::starting_since(&Vec::from_iter(group.pods()), &ignored)
 }
 

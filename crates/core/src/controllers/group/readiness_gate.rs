@@ -14,9 +14,9 @@ use super::node_loss::LostPod;
 use super::snapshot::GroupSnapshot;
 use super::steps;
 use crate::model::membership::{is_leader, is_worker};
+use crate::model::numbers::count;
 use crate::model::{Kind, Pod, StatefulSet, Target};
 use crate::plan::{Intent, Precondition, Reason, Step};
-use crate::status::conditions::{UPDATE_IN_PROGRESS, find_true};
 
 /// The pods whose [`group-ready` condition](Pod::group_ready) is set to True (`Open`) or False
 /// (`Close`), in the order of the writes.
@@ -50,7 +50,7 @@ pub(super) fn assess<'a>(
         // During a rollout, do not mark a failed group as ready. The Deployment would count it as
         // available and remove another group, although this one is about to be recreated.
         // Test: `gate_of_a_failed_group_stays_closed_during_a_rollout`.
-        let is_rolling = find_true(&group.lws.status.conditions, UPDATE_IN_PROGRESS).is_some();
+        let is_rolling = group.lws.status.record.is_updating();
         if is_rolling && leader.is_hash() && leader.has_failed_group() {
             return None;
         }
@@ -130,14 +130,21 @@ fn open_gates(snapshot: &GroupSnapshot) -> Vec<&Pod> {
         .collect()
 }
 
-/// Returns whether the group has a leader and [can serve](crate::model::GroupView::can_serve).
+/// Returns whether the gate should be open: every pod of the group exists, is ready apart from this
+/// gate, and is not leaving. Owner references do not count, because a pod can serve while its owner
+/// is not yet cached or adopted.
 fn can_serve(snapshot: &GroupSnapshot) -> bool {
     let Some(group) = snapshot.view() else {
         return false;
     };
-    let is_on_lost_node = |pod: &Pod| snapshot.lost_nodes.get(pod).is_some();
-    let ignored = snapshot.ignored_containers();
-    group.can_serve(&snapshot.workers, &ignored, is_on_lost_node)
+    let (pods, ignored) = (&snapshot.workers, snapshot.ignored_containers());
+    // Check the node too, because a pod's `ContainersReady` stays True when its node becomes
+    // unreachable.
+    let is_leaving =
+        |pod: &Pod| pod.meta.is_terminating() || snapshot.lost_nodes.get(pod).is_some();
+    group.last_worker_ordinal() == Some(count(named_workers(snapshot)))
+        && group.first_unready_member(pods, &ignored).is_none()
+        && !group.named_members(pods).any(is_leaving)
 }
 
 /// Returns the pods that have the name of one of the leader's workers, whatever their owner.

@@ -6,9 +6,9 @@ use jiff::Timestamp;
 use lws_api::failure::RecentFailure;
 use lws_api::names::label;
 
-use super::context::{GroupContext, Timers};
+use super::context::GroupContext;
 use super::exhausted::Exhausted;
-use super::failure::{FailureKind, PodFailure, status_entry};
+use super::failure::{PodFailure, status_entry};
 use super::readiness_gate::GateUpdate;
 use super::respond::Response;
 use super::snapshot::GroupSnapshot;
@@ -19,9 +19,10 @@ use super::{
 };
 use crate::cache::Cache;
 use crate::controllers::removal::Removal;
+use crate::model::Timers;
 use crate::model::{EVICTED, Kind, Lws, ObjectKey, Pod, Uid, state};
 use crate::plan::ownership::check_owner;
-use crate::plan::{Plan, PlanError, Reason, RecordedFailure};
+use crate::plan::{FailureKind, Plan, PlanError, Reason, RecordedFailure};
 
 /// The result of planning a group.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -67,16 +68,16 @@ impl GroupPlan {
 ///
 /// This does not fail: malformed objects are reported in the plan's errors.
 pub fn plan(snapshot: &GroupSnapshot, now: Timestamp) -> GroupPlan {
-    let mut timers = Timers::new(now);
+    let timers = Timers::new(now);
     let Assessment {
         verdict,
         mut handled_tombstones,
-    } = assess(snapshot, &mut timers);
+    } = assess(snapshot, &timers);
     let is_kept = matches!(verdict, GroupVerdict::Keep(..));
-    let failed_leader = leader_exit::handled_leader(snapshot, is_kept, &mut timers);
+    let failed_leader = leader_exit::handled_leader(snapshot, is_kept, &timers);
     handled_tombstones.extend(failed_leader);
-    let stuck_pods = node_loss::stuck_pods(snapshot, &mut timers);
-    let stalled = held_by_finalizer::stalled_deletions(snapshot, &mut timers);
+    let stuck_pods = node_loss::stuck_pods(snapshot, &timers);
+    let stalled = held_by_finalizer::stalled_deletions(snapshot, &timers);
     let failure = recent_failure(snapshot, &verdict, now);
     let creates_workers_for = match &verdict {
         GroupVerdict::Keep(group, sync) if sync.children.creates_workers() => {
@@ -147,18 +148,8 @@ fn emit(snapshot: &GroupSnapshot, verdict: GroupVerdict<'_>, now: Timestamp, pla
             plan.steps.push(respond::store_counts(&group, &counts));
         }
         GroupVerdict::Respond(group, response) => emit_response(&group, response, now, plan),
-        // `crashGracePeriodSeconds` can apply to these two removals. For `LeaderExited`, it applies
-        // if the leader exited during the restart backoff after a crash.
-        // Test: `grace_period_after_a_crash_applies_if_the_leader_exits_later`.
-        GroupVerdict::Recreate(
-            group,
-            removal @ (Removal::LeaderExited(_) | Removal::NodeLost(..)),
-        ) => {
-            plan.steps
-                .extend(recreate::after_failure(&group, &removal, now));
-        }
         GroupVerdict::Recreate(group, removal) => {
-            plan.steps.extend(removal.steps(group.lws, &[group.leader]));
+            plan.steps.extend(recreate::steps(&group, &removal, now));
         }
         GroupVerdict::Keep(group, sync) => sync.emit(&group, now, plan),
     }
@@ -176,8 +167,7 @@ fn emit_response(group: &GroupContext<'_>, response: Response, now: Timestamp, p
             }
             plan.steps.extend(blame::record(group, None, now));
             let removal = Removal::PodFailed(cause);
-            plan.steps
-                .extend(recreate::after_failure(group, &removal, now));
+            plan.steps.extend(recreate::steps(group, &removal, now));
         }
         Response::StartBackoff {
             cause,
@@ -251,7 +241,13 @@ fn recent_failure(
             | Response::ExhaustedByMaxRestarts(cause),
         ) => cause.clone(),
         GroupVerdict::Keep(..) => return leader_exit::predecessor_entry(snapshot),
-        _ => return None,
+        GroupVerdict::Respond(_, Response::ContinueBackoff | Response::InvalidCounts(_))
+        | GroupVerdict::Wait
+        | GroupVerdict::Invalid(_)
+        | GroupVerdict::TearDown { .. }
+        | GroupVerdict::Exhausted(..)
+        | GroupVerdict::StoreFailure(..)
+        | GroupVerdict::CountRestart(..) => return None,
     };
     Some(status_entry(lws, leader, &cause, now))
 }

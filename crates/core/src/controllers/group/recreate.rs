@@ -6,23 +6,18 @@ use lws_api::failure::FailureAction;
 use serde_json::json;
 
 use super::context::GroupContext;
-use super::node_loss::NODE_LOST;
 use super::{respond, steps};
 use crate::controllers::removal::Removal;
 use crate::model::{Kind, Pod};
-use crate::plan::{Intent, OnError, PodFailureKind, Propagation, Reason, RecordedFailure, Step};
+use crate::plan::{Intent, OnError, Propagation, Reason, RecordedFailure, Step};
 
-/// Builds the steps that delete a group in which a pod failed.
+/// Builds the steps that delete a group.
 ///
 /// If `failurePolicy.crashGracePeriodSeconds` applies, the workers are deleted before the leader,
 /// with that grace period. The garbage collector would give them their full grace period, which
 /// cannot be shortened once the kubelet has begun to stop them.
 // Test: `crash_deletes_workers_first_and_never_extends_a_grace_period`.
-pub(super) fn after_failure(
-    group: &GroupContext<'_>,
-    removal: &Removal<'_>,
-    now: Timestamp,
-) -> Vec<Step> {
+pub(super) fn steps(group: &GroupContext<'_>, removal: &Removal<'_>, now: Timestamp) -> Vec<Step> {
     let mut steps = removal.guards(group.lws);
     let mut leader_grace_period = None;
     if let Some(seconds) = crash_grace_period(group, removal) {
@@ -67,15 +62,13 @@ pub(super) fn after_failure(
 // Tests: `grace_period_is_shortened_unless_a_pod_was_deleted_or_evicted`,
 // `crash_during_the_backoff_of_an_eviction_changes_neither_count_nor_grace_period`.
 fn crash_grace_period(group: &GroupContext<'_>, removal: &Removal<'_>) -> Option<u32> {
+    if !removal.may_shorten_grace_period() {
+        return None;
+    }
     let seconds = group.failure_policy()?.crash_grace_period_seconds()?;
     let recorded = RecordedFailure::read(group.leader).map(|recorded| recorded.cause);
-    match &recorded.as_ref().or(removal.cause())?.kind {
-        PodFailureKind::Restarted
-        | PodFailureKind::StartupDeadline
-        | PodFailureKind::UnreadyDeadline => Some(seconds.unsigned_abs()),
-        PodFailureKind::Disrupted(reason) if &**reason == NODE_LOST => Some(seconds.unsigned_abs()),
-        _ => None,
-    }
+    let cause = recorded.as_ref().or(removal.cause())?;
+    cause.kind.rule().is_crash.then_some(seconds.unsigned_abs())
 }
 
 /// Shortens the grace period in the worker StatefulSet's template, because the StatefulSet may

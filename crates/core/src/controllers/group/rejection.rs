@@ -11,15 +11,16 @@
 //!
 //! A rejected leader has not run, so it does not count as a restart.
 
-use super::context::{GroupContext, Timers};
+use super::context::GroupContext;
 use super::leader_exit;
 use super::respond::{self, Response};
 use crate::model::StatefulSet;
+use crate::model::Timers;
 
 /// With Hash identity, starts or continues the restart backoff of a leader that its kubelet
 /// rejected. Returns `None` if the leader can be deleted now.
 // Test: `rejected_hash_leader_is_deleted_at_once_if_it_is_old_or_its_replacement_has_no_gate`.
-pub(super) fn hash_backoff(group: &GroupContext<'_>, timers: &mut Timers) -> Option<Response> {
+pub(super) fn hash_backoff(group: &GroupContext<'_>, timers: &Timers) -> Option<Response> {
     if !group.leader.is_rejected || !leader_exit::is_replacement_gated(group) {
         return None;
     }

@@ -11,16 +11,18 @@ use lws_api::failure::FailureAction;
 use lws_api::leaderworkerset::RestartBackoff;
 use lws_api::names::label;
 
-use super::context::{GroupContext, Timers};
-use super::failure::{FailureKind, PodFailure};
+use super::context::GroupContext;
+use super::failure::PodFailure;
 use super::steps;
 use crate::controllers::removal::verify_failure_policy;
+use crate::model::Timers;
 use crate::model::state::RestartCounts;
 use crate::model::{Kind, Pod, Target, state};
 use crate::plan::events::Action;
 use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::{
-    Intent, Intervention, PlanError, PodFailureCause, Precondition, Reason, RecordedFailure, Step,
+    FailureKind, Intent, Intervention, PlanError, PodFailureCause, Precondition, Reason,
+    RecordedFailure, Step,
 };
 
 const DEFAULT_BASE_SECONDS: u64 = 10;
@@ -62,7 +64,7 @@ pub(super) fn choose(
     group: &GroupContext<'_>,
     cause: PodFailureCause,
     action: FailureAction,
-    timers: &mut Timers,
+    timers: &Timers,
 ) -> Response {
     if action == FailureAction::FailGroup {
         return Response::ExhaustedByRule(cause);
@@ -193,7 +195,7 @@ pub(super) fn record_failure(
     // For an evicted leader, use the time of the eviction. `status.recentFailures` may already list
     // the eviction with that time, and another time would create a duplicate entry.
     let time = match failed.kind {
-        FailureKind::Terminal => failed.time().unwrap_or(now),
+        FailureKind::Terminated => failed.time().unwrap_or(now),
         _ => now,
     };
     steps.push(store_failure(group, failed.action, failed.cause(), time));
@@ -243,7 +245,8 @@ pub(super) fn start_backoff(
         Precondition::same_object(leader),
         body,
     );
-    Step::intervene(Intervention::Backoff, intent)
+    Step::new(Reason::BackoffStarted, intent)
+        .counted_as(Intervention::Backoff)
         .event_on_success(event)
         .caused_by(cause)
 }

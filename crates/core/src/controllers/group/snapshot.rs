@@ -99,7 +99,7 @@ pub struct GroupSnapshot {
 /// Takes a snapshot of the group whose leader pod is `key`. Returns `None` if the cache has neither
 /// existing nor recently deleted pods of the group.
 pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<GroupSnapshot> {
-    let group = cache.group(key)?;
+    let group = cache.cached_group(key)?;
     let leader = cache.pod(key).filter(|pod| pod.is_leader());
     let mut workers: Vec<_> = group.workers(cache).cloned().collect();
     workers.sort_by_cached_key(|pod| (worker_index(pod), pod.key().clone()));

@@ -2,25 +2,26 @@
 
 use std::time::Duration;
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 use lws_api::failure::FailureAction;
 use lws_api::leaderworkerset::PodTerminationPolicy;
 
 use super::children::{self, Workers};
-use super::context::{GroupContext, Timers};
+use super::context::GroupContext;
 use super::detect::{self, Detection};
 use super::exhausted::{self, Exhausted};
-use super::failure::{FailureKind, PodFailure};
+use super::failure::PodFailure;
 use super::leader_exit::{self, Inherited, counts_exit};
 use super::respond::{self, Response};
 use super::snapshot::GroupSnapshot;
 use super::sync::{self, GroupSync};
 use super::{node_loss, rejection};
 use crate::controllers::removal::{ReclaimPurpose, Removal, UnscheduledPart};
+use crate::model::Timers;
 use crate::model::membership::is_leader;
 use crate::model::state::{RestartCounts, reclaims};
-use crate::model::{FOREGROUND_FINALIZER, Lws, Members, Pod, StatefulSet, Uid, state};
-use crate::plan::{PlanError, Reason, RecordedFailure};
+use crate::model::{FOREGROUND_FINALIZER, Group, Lws, Pod, StatefulSet, Uid, state};
+use crate::plan::{FailureKind, PlanError, Reason, RecordedFailure};
 use crate::resources::affinity::colocation_topology;
 
 /// How often to recheck a failed group that `RecreateGroupAfterStart` keeps until all its pods have
@@ -112,7 +113,7 @@ impl<'a> GroupVerdict<'a> {
 
 /// Decides what to do with a group. Handles groups that are being deleted, may not restart again or
 /// belong to another workload, and passes all others to [`assess_live`].
-pub(super) fn assess<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> Assessment<'a> {
+pub(super) fn assess<'a>(snapshot: &'a GroupSnapshot, timers: &Timers) -> Assessment<'a> {
     let all_tombstones = || snapshot.tombstone_uids().collect();
     let lws = match snapshot.owning_lws() {
         // Treat a terminating namespace like a deleted set. Kubernetes deletes a namespace's pods
@@ -206,7 +207,7 @@ pub(super) fn assess<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> As
 /// For 2, 3, 5 and 6, `restartBackoff` can delay the recreation, and `maxGroupRestarts` or
 /// `restartPolicy: None` can prevent it. For 1, the backoff applies if a kubelet refused to run the
 /// leader. [`Removal`] defines how each deletion is carried out.
-fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'a> {
+fn assess_live<'a>(group: GroupContext<'a>, timers: &Timers) -> Assessment<'a> {
     let at_own_revision = GroupContext::new(group.snapshot, group.lws, group.leader).at_revision();
     if group.has_exited_hash_leader() && !at_own_revision.as_ref().is_ok_and(counts_exit) {
         let tombstones = group.snapshot.tombstone_uids().collect();
@@ -247,17 +248,17 @@ fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'
 /// ReplicaSet never deletes an exited pod, so the workers would otherwise keep running. If a
 /// kubelet refused to run the leader, this first waits for the restart backoff.
 // Tests: `leader_in_phase_failed_is_deleted`, `leader_that_ends_with_its_node_is_not_counted`.
-fn assess_exited_leader<'a>(group: GroupContext<'a>, timers: &mut Timers) -> GroupVerdict<'a> {
+fn assess_exited_leader<'a>(group: GroupContext<'a>, timers: &Timers) -> GroupVerdict<'a> {
     if let Some(response) = rejection::hash_backoff(&group, timers) {
         return GroupVerdict::respond(group, response);
     }
-    let cause = PodFailure::new(group.leader, FailureKind::Terminal).cause();
+    let cause = PodFailure::new(group.leader, FailureKind::Terminated).cause();
     GroupVerdict::Recreate(group, Removal::LeaderExited(cause))
 }
 
 /// Checks the group's pods for a lost node, a failure and a missed deadline, in that order. If none
 /// of these recreates the group now, [`assess_scheduling`] decides.
-fn assess_pods<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'a> {
+fn assess_pods<'a>(group: GroupContext<'a>, timers: &Timers) -> Assessment<'a> {
     let mut detection = detect::detect(&group);
     let handled = std::mem::take(&mut detection.handled_tombstones);
 
@@ -302,7 +303,7 @@ fn assess_scheduling<'a>(
     group: GroupContext<'a>,
     detection: &Detection<'_>,
     delayed_since: Option<Timestamp>,
-    timers: &mut Timers,
+    timers: &Timers,
 ) -> GroupVerdict<'a> {
     if let Some(removal) = due_reclaim(&group, timers.now) {
         return GroupVerdict::Recreate(group, removal);
@@ -332,10 +333,8 @@ fn assess_scheduling<'a>(
 fn due_reclaim<'a>(group: &GroupContext<'a>, now: Timestamp) -> Option<Removal<'a>> {
     let entry = reclaims::due(group.lws, &group.leader.meta, now)?;
     let pods = group.snapshot.pods_with_index.iter();
-    let members = Members {
-        leader: group.leader.clone(),
-        workers: pods.filter(|pod| group.has_worker(pod)).cloned().collect(),
-    };
+    let workers = pods.filter(|pod| group.has_worker(pod)).cloned().collect();
+    let members = Group::of_pods(group.lws, group.leader.clone(), workers);
     if !members.is_reclaimable(group.lws) {
         if !group.snapshot.cannot_serve || !members.may_be_recreated_for_capacity() {
             return None;
@@ -369,7 +368,7 @@ fn assess_failure<'a>(
     group: GroupContext<'a>,
     failure: PodFailure<'a>,
     mut handled_tombstones: Vec<Uid>,
-    timers: &mut Timers,
+    timers: &Timers,
 ) -> Assessment<'a> {
     // Store the failure on the leader before responding, unless the restart backoff has already
     // begun. With a `failurePolicy`, the response may delete the pods that show the cause. An
@@ -379,7 +378,7 @@ fn assess_failure<'a>(
     // `backoff_that_predates_the_policy_ends_without_a_recorded_failure`.
     let needs_record =
         group.failure_policy().is_some() || failure.action != FailureAction::default();
-    if needs_record && failure.kind != FailureKind::RecreatePending {
+    if needs_record && failure.kind != FailureKind::BackoffEnded {
         return GroupVerdict::StoreFailure(group, failure).handling(handled_tombstones);
     }
     let response = respond::choose(&group, failure.cause(), failure.action, timers);
@@ -394,7 +393,7 @@ fn assess_failure<'a>(
 }
 
 /// Decides what to do with a group whose LeaderWorkerSet or namespace is terminating or gone.
-fn assess_deleted<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> GroupVerdict<'a> {
+fn assess_deleted<'a>(snapshot: &'a GroupSnapshot, timers: &Timers) -> GroupVerdict<'a> {
     let retained = exhausted::retained_pods(snapshot);
     let Some(leader) = &snapshot.leader else {
         return GroupVerdict::tear_down(None, retained);
@@ -428,7 +427,7 @@ fn workers_to_stop<'a>(
     snapshot: &'a GroupSnapshot,
     leader: &Pod,
     is_parallel: bool,
-    timers: &mut Timers,
+    timers: &Timers,
 ) -> Option<(&'a StatefulSet, Reason)> {
     let sts = snapshot.worker_sts_awaiting_collection()?;
     if is_parallel {
@@ -447,7 +446,7 @@ fn workers_to_stop<'a>(
     {
         return None;
     }
-    if timers.has_expired(snapshot.leader_stuck_at?, SignedDuration::ZERO) {
+    if timers.has_passed(snapshot.leader_stuck_at) {
         return Some((sts, Reason::LeaderStuck));
     }
     None

@@ -3,6 +3,7 @@
 
 use lws_api::leaderworkerset::PodTerminationPolicy;
 use lws_api::names::label;
+use lws_api::record::RolloutPhase;
 use serde_json::Value;
 
 use super::leader_workload::{LeaderWorkload, WorkloadOwnership, workload_kind};
@@ -16,8 +17,6 @@ use crate::model::{Kind, Lws, Meta, PodGroupRef, Uid, state};
 use crate::plan::events::Reference;
 use crate::resources;
 use crate::resources::leader_template::LeaderTemplate;
-use crate::status::conditions::{STALLED, find_true};
-use crate::status::template_check::TEMPLATE_REJECTED;
 
 /// A snapshot of a LeaderWorkerSet (LWS), with the revision that the reconcile works towards.
 pub(crate) struct LwsContext<'a> {
@@ -140,8 +139,7 @@ impl<'a> LwsContext<'a> {
     /// Returns whether the status reports that the dry run of a template has failed.
     pub fn reports_rejection(&self) -> bool {
         self.lws.status.dry_run_failure.is_some()
-            || find_true(&self.lws.status.conditions, STALLED)
-                .is_some_and(|stalled| stalled.reason == TEMPLATE_REJECTED)
+            || self.lws.status.record.phase == RolloutPhase::Rejected
     }
 }
 

@@ -5,37 +5,36 @@
 //! identity, the surge group permanently replaces the evicted group. With Ordinal identity, it
 //! serves only until the evicted index has returned.
 
-use jiff::Timestamp;
-
 use super::context::LwsContext;
 use crate::controllers::hash_leaders::{LeaderState, age};
 use crate::controllers::removal::Removal;
+use crate::model::Timers;
 use crate::model::numbers::count;
-use crate::model::{Lws, Members, Pod};
+use crate::model::{Group, Lws, Pod};
 use crate::plan::{Intent, OnError, Propagation, Reason, Step};
 use crate::policies::disruption::surge_evictions::{
-    ObservedGroup, Replacements, RolloutFacts, RolloutPhase, SurgeEvictions,
+    EvictionGroup, Replacements, RolloutFacts, RolloutRestriction, SurgeEvictions,
 };
 
 /// Decides the replacements of a set whose own rollout is in `phase`. `surge_groups` counts the
 /// groups above `spec.replicas` that belong to a stopped rollout.
 pub(super) fn replacements(
     context: &LwsContext<'_>,
-    phase: RolloutPhase,
+    phase: RolloutRestriction,
     surge_groups: u32,
-    now: Timestamp,
+    timers: &Timers,
 ) -> Replacements {
     let (set, queue) = (&context.snapshot.surge_evictions, &context.snapshot.queue);
     let is_pending = context.awaits_replacement || set.is_parent_rolling;
     let rollout = RolloutFacts {
         phase: match phase {
-            RolloutPhase::AtRest if is_pending => RolloutPhase::Pending,
+            RolloutRestriction::AtRest if is_pending => RolloutRestriction::Pending,
             phase => phase,
         },
         max_surge: context.limits.max_surge,
         surge_groups,
     };
-    set.advance(set.pair(rollout, now), queue, now)
+    set.advance(set.pair(rollout, timers), queue, timers)
 }
 
 /// Returns how many replicas the leader StatefulSet needs in order to run all replacements.
@@ -60,16 +59,23 @@ pub(super) struct HashEvictionSurge<'a> {
 
 /// Decides how many replicas to add to the leader Deployment, so that `slots` surge groups run, and
 /// which groups to remove afterwards. Not used while the rollout replaces groups.
-pub(super) fn for_hash(set: &SurgeEvictions, slots: u32, now: Timestamp) -> HashEvictionSurge<'_> {
+pub(super) fn for_hash<'a>(
+    set: &'a SurgeEvictions,
+    slots: u32,
+    timers: &Timers,
+) -> HashEvictionSurge<'a> {
     // Do not scale the Deployment back down until the evicted leader is gone. By then, the
     // ReplicaSet has replaced that leader with a gated pod, so the scale-down deletes that pod and
     // no running group.
     // Test: `hash_replicas_stay_until_the_evicted_leader_is_gone`.
-    let evicted = count(set.marked(now).filter(|it| it.leader.meta.is_terminating()));
+    let evicted = count(
+        set.marked(timers)
+            .filter(|it| it.leader.meta.is_terminating()),
+    );
     let kept = slots.saturating_add(evicted).min(set.eviction_surge);
     let replicas = slots.max(kept).min(set.desired);
 
-    let mut started: Vec<&ObservedGroup> = set
+    let mut started: Vec<&EvictionGroup> = set
         .groups
         .iter()
         .filter(|group| LeaderState::from_pod(&group.leader) == LeaderState::Admitted)
@@ -77,10 +83,10 @@ pub(super) fn for_hash(set: &SurgeEvictions, slots: u32, now: Timestamp) -> Hash
     // A drain can be abandoned with the node still cordoned. Once its eviction has expired, remove
     // the group on that node, provided that the replacement is available.
     // Test: `group_on_a_cordoned_node_is_removed_instead_of_its_available_surge_group`.
-    let available_surge_groups = count(set.available(now)).saturating_sub(set.desired);
+    let available_surge_groups = count(set.available(timers)).saturating_sub(set.desired);
     let abandoned = set
-        .available(now)
-        .filter(|it| it.marked_at.is_some() && it.is_cordoned && !set.is_marked(it, now));
+        .available(timers)
+        .filter(|it| it.marked_at.is_some() && it.is_cordoned && !set.is_marked(it, timers));
     let replaced = Vec::from_iter(
         (0..available_surge_groups)
             .zip(abandoned)
@@ -88,7 +94,7 @@ pub(super) fn for_hash(set: &SurgeEvictions, slots: u32, now: Timestamp) -> Hash
     );
     started.sort_by_cached_key(|it| {
         (
-            !it.is_placed,
+            !it.is_placed(),
             replaced.contains(&it.name()),
             age(&it.leader),
         )
@@ -109,7 +115,7 @@ pub(super) fn for_hash(set: &SurgeEvictions, slots: u32, now: Timestamp) -> Hash
 /// The group has no requests to finish, and a drain may be waiting for its nodes. So its pods get
 /// the short grace period of a crashed group.
 // Test: `extra_group_is_deleted_with_a_short_grace_period`.
-pub(crate) fn release(lws: &Lws, group: &Members) -> Vec<Step> {
+pub(crate) fn release(lws: &Lws, group: &Group) -> Vec<Step> {
     let policy = lws.spec.failure_policy.clone().unwrap_or_default();
     let seconds = policy.crash_grace_period_seconds().map(i32::unsigned_abs);
     let shortened = |pod: &Pod| seconds.filter(|it| *it < pod.grace_period_seconds);

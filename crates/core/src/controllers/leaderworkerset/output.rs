@@ -65,7 +65,7 @@ impl LwsStatusInput {
     /// Returns whether the rollout has not begun, because it waits until a group that is being
     /// evicted has been replaced.
     pub fn awaits_surge_eviction(&self) -> bool {
-        matches!(self.template, TemplateSource::PreviousDuringEviction { .. })
+        matches!(self.template, TemplateSource::PreviousDuringEviction)
     }
 }
 

@@ -3,35 +3,37 @@
 //! Only objects that the LWS controls are changed, apart from its orphans, which are adopted or
 //! replaced. The status is planned afterwards, from the outcome of these writes.
 
-use std::time::Duration;
-
 use jiff::Timestamp;
 use lws_api::leaderworkerset::GroupIdentity;
 
 use super::context::{Blocked, LwsContext};
 use super::hash::verdict::HashRollout;
-use super::leader_workload::mutated_write;
 use super::output::{GroupStatusInput, LwsPlan, LwsStatusInput};
 use super::restart_counts::CountsChange;
 use super::snapshot::LwsSnapshot;
 use super::start::WaitReason;
-use super::status::causes;
 use super::steps::{LEFTOVER_REQUEUE_DELAY, lower_deletion_cost, write_restart_counts};
 use super::template::selection::{self, TemplateSource};
 use super::template::{revisions, template_check};
 use super::verdict::{LeaderRollout, LwsVerdict};
 use super::{children, events, eviction_surge, ordinal, ownership, start};
-use crate::model::availability::until_next;
+use crate::model::Timers;
 use crate::model::{Kind, Lws, Target};
 use crate::plan::batch::truncate_messages;
 use crate::plan::events::Event;
 use crate::plan::ownership::check_owner;
 use crate::plan::{Intent, OnError, Plan, PlanError, Precondition, Purpose, Reason, Step};
 use crate::status::patch::lws_status_patch;
-use crate::status::progress::time_left;
 
 /// Returns the writes that move a LeaderWorkerSet one step towards its spec.
 pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
+    let timers = Timers::new(now);
+    let mut planned = plan_writes(snapshot, &timers);
+    planned.plan.requeue(timers.requeue_after());
+    planned
+}
+
+fn plan_writes(snapshot: &LwsSnapshot, timers: &Timers) -> LwsPlan {
     let lws = &*snapshot.lws;
     // This takes a reconcile of its own, because the later writes would conflict with it.
     let steps = ownership::claims::finalize(snapshot);
@@ -54,24 +56,26 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
         });
     }
     if lws.unsupported.is_undecodable() {
-        let mut plan = report_undecodable(lws, now);
-        report_gated_leaders(snapshot, &WaitReason::InvalidSpec, &mut plan, now);
+        let mut plan = report_undecodable(lws, timers);
+        report_gated_leaders(snapshot, &WaitReason::InvalidSpec, &mut plan, timers);
         return LwsPlan::without_status(plan);
     }
     let context = match LwsContext::new(snapshot) {
         Ok(context) => context,
-        Err(blocked) => return LwsPlan::without_status(wait(snapshot, blocked, now)),
+        Err(blocked) => return LwsPlan::without_status(wait(snapshot, blocked, timers)),
     };
 
     // Select the template to run (normally that of the spec), and decide which writes it requires.
     let rejection = template_check::known_rejection(&context);
-    let template = selection::select(&context, rejection.as_ref(), now);
+    let template = selection::select(&context, rejection.as_ref(), timers);
     let reverted = template.reverted_context();
     let effective = reverted.as_ref().unwrap_or(&context);
-    let rollout = LeaderRollout::decide(&context, now);
+    let rollout = LeaderRollout::decide(&context, timers);
     let verdict = match &reverted {
-        Some(reverted) => LwsVerdict::decide(reverted, &LeaderRollout::decide(reverted, now), now),
-        None => LwsVerdict::decide(&context, &rollout, now),
+        Some(reverted) => {
+            LwsVerdict::decide(reverted, &LeaderRollout::decide(reverted, timers), timers)
+        }
+        None => LwsVerdict::decide(&context, &rollout, timers),
     };
 
     // The status always compares the groups with the spec, even if an earlier template is applied.
@@ -82,7 +86,7 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
         ),
         LeaderRollout::Hash(rollout) => (
             GroupStatusInput::Hash(HashRollout::status_input(&context)),
-            rollout.unreplaced_groups(&context, now),
+            rollout.unreplaced_groups(&context, timers),
         ),
     };
     let scheduling = verdict.gangs.as_ref().map(|gangs| gangs.status.clone());
@@ -97,23 +101,12 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
         replacements: verdict.replacements.entries.clone(),
     };
 
-    let surge_eviction_wait = match template.source {
-        TemplateSource::PreviousDuringEviction { recheck_after } => Some(recheck_after),
-        _ => None,
-    };
-    let delays = [
-        next_timer(snapshot, now),
-        surge_eviction_wait,
-        verdict.replacements.requeue_after,
-        mutated_write::requeue_delay(&context, now),
-    ];
     let mut plan = Plan {
-        requeue_after: delays.into_iter().flatten().min(),
         warnings: warnings(snapshot, &verdict),
         ..Plan::default()
     };
     let restored = events::template_restored(&context, effective, template.source);
-    emit(effective, verdict, restored, &mut plan, now);
+    emit(effective, verdict, restored, &mut plan, timers);
     // Retry the dry run of a rejected template last, because a failed dry run skips all later
     // steps.
     if let TemplateSource::PreviousBecauseRejected {
@@ -137,7 +130,7 @@ fn emit(
     verdict: LwsVerdict<'_>,
     restored: Option<Event>,
     plan: &mut Plan,
-    now: Timestamp,
+    timers: &Timers,
 ) {
     if context.defers_template {
         children::report_deferred_template(context, plan);
@@ -148,9 +141,9 @@ fn emit(
     let spec_check = spec_check(context, &verdict);
     if verdict.counts.precedes_starts {
         plan.steps.extend(spec_check);
-        start::writes::emit(context.snapshot, &verdict.starts, plan, now);
+        start::writes::emit(context.snapshot, &verdict.starts, plan, timers);
     } else {
-        start::writes::emit(context.snapshot, &verdict.starts, plan, now);
+        start::writes::emit(context.snapshot, &verdict.starts, plan, timers);
         plan.steps.extend(spec_check);
     }
 
@@ -168,9 +161,7 @@ fn emit(
         plan.steps.extend(gangs.plan.steps);
         plan.events.extend(gangs.plan.events);
         plan.errors.extend(gangs.plan.errors);
-        if let Some(delay) = gangs.plan.requeue_after {
-            plan.requeue(delay);
-        }
+        plan.requeue(gangs.plan.requeue_after);
     }
     let mut workarounds = Vec::new();
     if let Some(mut workload) = verdict.workload {
@@ -235,7 +226,7 @@ fn warnings(snapshot: &LwsSnapshot, verdict: &LwsVerdict<'_>) -> Vec<String> {
 }
 
 /// Returns a plan without writes that tries again later.
-fn wait(snapshot: &LwsSnapshot, blocked: Blocked, now: Timestamp) -> Plan {
+fn wait(snapshot: &LwsSnapshot, blocked: Blocked, timers: &Timers) -> Plan {
     let mut plan = Plan::default();
     let reason = match blocked {
         Blocked::Leftover => {
@@ -249,7 +240,7 @@ fn wait(snapshot: &LwsSnapshot, blocked: Blocked, now: Timestamp) -> Plan {
             WaitReason::InvalidSpec
         }
     };
-    report_gated_leaders(snapshot, &reason, &mut plan, now);
+    report_gated_leaders(snapshot, &reason, &mut plan, timers);
     plan
 }
 
@@ -258,49 +249,18 @@ fn report_gated_leaders(
     snapshot: &LwsSnapshot,
     reason: &WaitReason,
     plan: &mut Plan,
-    now: Timestamp,
+    timers: &Timers,
 ) {
-    start::writes::emit(snapshot, &start::all_wait(snapshot, reason), plan, now);
-}
-
-/// Returns the delay until the next time-based change, such as a group becoming available or a
-/// deadline passing.
-///
-/// A progress deadline that this reconcile sets needs no timer yet, because the status update
-/// triggers another reconcile.
-fn next_timer(snapshot: &LwsSnapshot, now: Timestamp) -> Option<Duration> {
-    let (spec, status) = (&snapshot.lws.spec, &snapshot.lws.status);
-    let delays = [
-        snapshot.availability.requeue_after(now),
-        snapshot.surge_evictions.requeue_after(now),
-        snapshot.starts.requeue_after(now),
-        until_next(
-            snapshot
-                .stable
-                .iter()
-                .flat_map(|it| it.ends_at.into_iter().chain([it.due_at])),
-            now,
-        ),
-        snapshot.non_serving_groups.requeue_after(now),
-        snapshot.stuck_pods.requeue_after(now),
-        snapshot.pdbs.as_ref().and_then(|it| it.requeue_after(now)),
-        causes::requeue_after(snapshot, now),
-        time_left(
-            status.rollout_progress.as_ref(),
-            spec.progress_deadline_seconds,
-            now,
-        ),
-    ];
-    delays.into_iter().flatten().min()
+    start::writes::emit(snapshot, &start::all_wait(snapshot, reason), plan, timers);
 }
 
 /// Sets the condition that names the undecodable field, and keeps the rest of the status.
-fn report_undecodable(lws: &Lws, now: Timestamp) -> Plan {
+fn report_undecodable(lws: &Lws, timers: &Timers) -> Plan {
     let mut status = lws.status.clone();
     let generation = lws.meta.generation;
     let Some(event) = lws
         .unsupported
-        .report(lws, generation, &mut status.conditions, now)
+        .report(lws, generation, &mut status.conditions, timers.now)
     else {
         return Plan::default();
     };

@@ -15,6 +15,7 @@ mod unschedulable;
 pub(super) mod update;
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use jiff::Timestamp;
 use lws_api::names::label;
@@ -33,6 +34,7 @@ use super::steps::write_restart_counts;
 use super::template::selection::TemplateSource;
 use super::{events, hash, ordinal, stop};
 use crate::controllers::stored_revisions::by_key;
+use crate::model::Timers;
 use crate::model::state::{RestartCounts, is_lws_paused, recent_failures};
 use crate::model::{Deployment, Kind, Lws, Revision, StatefulSet, Target, wire};
 use crate::plan::events::{Action, Event};
@@ -56,6 +58,8 @@ pub struct StatusPlan {
     pub settled_templates: Option<TemplateHashes>,
     /// The failed write that the status reports, if any.
     pub reported_write: Option<ReportedWrite>,
+    /// The delay until the status changes although no object does.
+    pub requeue_after: Option<Duration>,
 }
 
 /// Plans the status update and cleanup from the `outcome` of executing `plan`.
@@ -65,6 +69,7 @@ pub fn plan_status(
     outcome: &Outcome,
     now: Timestamp,
 ) -> StatusPlan {
+    let timers = &Timers::new(now);
     let Some(status_input) = &plan.status_input else {
         return StatusPlan::default();
     };
@@ -73,10 +78,10 @@ pub fn plan_status(
     let response = results.workload.response();
 
     // Summarize the groups, then add the reasons why they do not match the spec.
-    let mut counted = summarize(snapshot, status_input, response, now);
-    counted.causes = Causes::find(snapshot, key, now);
+    let mut counted = summarize(snapshot, status_input, response, timers);
+    counted.causes = Causes::find(snapshot, key, timers);
     counted.unschedulable = unschedulable::describe(snapshot, &counted.causes);
-    let mut summary = surge_evictions::summarize(counted, snapshot, status_input, now);
+    let mut summary = surge_evictions::summarize(counted, snapshot, status_input, timers);
     if status_input.awaits_surge_eviction() {
         summary.await_surge_eviction();
     }
@@ -90,20 +95,21 @@ pub fn plan_status(
     let stored_failure = lws.status.dry_run_failure.as_ref();
     let dry_run = results
         .dry_run
-        .report(key, stored_failure, plan.rejection.as_ref(), now);
+        .report(key, stored_failure, plan.rejection.as_ref(), timers);
     let is_rejected = dry_run.stalled.is_some();
     summary.dry_run_failure = dry_run.failure;
     if is_rejected {
         summary.stalled = dry_run.stalled;
     } else {
-        summary.progress = track_progress(snapshot, status_input, &summary, now);
+        summary.progress = track_progress(snapshot, status_input, &summary, timers);
     }
     let mut failed_writes = Vec::new();
     if !is_rejected && let Some(write) = results.dry_run.failed_write(lws, key) {
         failed_writes.push(write);
     }
     failed_writes.extend_from_slice(&results.failed_writes);
-    let (applied, settled_templates) = last_applied(snapshot, status_input, results.workload, now);
+    let (applied, settled_templates) =
+        last_applied(snapshot, status_input, results.workload, timers.now);
     failed_writes.extend(mutated_write_failure(lws, applied.as_ref()));
     let reported_write = health::write_to_report(snapshot, &failed_writes);
     health::diagnose(
@@ -114,13 +120,20 @@ pub fn plan_status(
         reported_write.as_ref(),
     );
     if summary.stalled.is_none() {
-        summary.stalled = summary.missed_deadline(lws, now);
+        summary.stalled = summary.missed_deadline(lws, timers);
     }
 
     // Advance `observedGeneration` for a rejected template too, because Helm and Flux ignore
     // `Stalled` until the generation has been observed.
     let is_observed = results.succeeded || is_rejected;
-    let update = desired_status(snapshot, status_input, &results, &summary, is_observed, now);
+    let update = desired_status(
+        snapshot,
+        status_input,
+        &results,
+        &summary,
+        is_observed,
+        timers,
+    );
     let writes_status = update.status != lws.status;
     let is_applied = results.succeeded && !is_rejected;
     let is_update_done = results.succeeded && summary.is_update_done;
@@ -151,6 +164,7 @@ pub fn plan_status(
         applied,
         settled_templates,
         reported_write,
+        requeue_after: timers.requeue_after(),
     }
 }
 
@@ -160,7 +174,7 @@ fn summarize(
     snapshot: &LwsSnapshot,
     status_input: &LwsStatusInput,
     response: Option<&Value>,
-    now: Timestamp,
+    timers: &Timers,
 ) -> StatusSummary {
     match &status_input.group_input {
         GroupStatusInput::Ordinal(input) => {
@@ -169,7 +183,7 @@ fn summarize(
         }
         GroupStatusInput::Hash(input) => {
             let written = response.and_then(deployment);
-            hash::status::summarize(snapshot, input, &status_input.revision_key, written, now)
+            hash::status::summarize(snapshot, input, &status_input.revision_key, written, timers)
         }
     }
 }
@@ -180,7 +194,7 @@ fn track_progress(
     snapshot: &LwsSnapshot,
     status_input: &LwsStatusInput,
     summary: &StatusSummary,
-    now: Timestamp,
+    timers: &Timers,
 ) -> Option<RolloutProgress> {
     let (lws, key) = (&snapshot.lws, &status_input.revision_key);
     let deadline = lws.spec.progress_deadline_seconds?;
@@ -193,12 +207,12 @@ fn track_progress(
     }
     let mut rollout = match &status_input.group_input {
         GroupStatusInput::Ordinal(input) => ordinal::status::observed_rollout(snapshot, input, key),
-        GroupStatusInput::Hash(_) => hash::status::observed_rollout(snapshot, summary, key, now),
+        GroupStatusInput::Hash(_) => hash::status::observed_rollout(snapshot, summary, key, timers),
     };
     rollout.is_complete |= summary.relies_on_surge_group;
     rollout.is_complete &= !status_input.has_old_template();
     let stored = stop::stored_progress(lws, key);
-    let progress = rollout.track(stored.as_ref(), Some(deadline), now)?;
+    let progress = rollout.track(stored.as_ref(), Some(deadline), timers.now)?;
     if summary.is_paused && progress.last_progress_time.is_some() {
         return None;
     }
@@ -212,12 +226,12 @@ fn desired_status(
     results: &WriteResults<'_>,
     summary: &StatusSummary,
     is_observed: bool,
-    now: Timestamp,
+    timers: &Timers,
 ) -> StatusUpdate {
     let lws = &*snapshot.lws;
-    let mut update = build_status(lws, summary, is_observed, now);
+    let mut update = build_status(lws, summary, is_observed, timers);
     update.status.ever_available_revisions =
-        ever_available_revisions::list(snapshot, &status_input.revision_key, now);
+        ever_available_revisions::list(snapshot, &status_input.revision_key, timers);
     update.status.serves_with_unready_workers = snapshot.serves_with_unready_workers;
     update.status.recent_failures =
         recent_failures::merge(&update.status.recent_failures, &snapshot.failures);
@@ -225,27 +239,29 @@ fn desired_status(
         lws,
         &status_input.revision_key,
         &update.status.recent_failures,
-        now,
+        timers,
     );
     update
         .status
         .unreplaced_groups
         .clone_from(&status_input.unreplaced_groups);
     let conditions = &mut update.status.conditions;
-    health::set_conditions(conditions, summary, lws.meta.generation, now);
+    health::set_conditions(conditions, summary, lws.meta.generation, timers.now);
     let rejection = template_check::warning(lws, &lws.status.conditions, conditions);
     let scheduling_event = match &status_input.scheduling {
-        Some(input) => input.update_condition(lws, &results.gang_prerequisites, conditions, now),
+        Some(input) => {
+            input.update_condition(lws, &results.gang_prerequisites, conditions, timers.now)
+        }
         None => None,
     };
-    let ignored_policy = budget::update_condition(snapshot.pdbs.as_ref(), conditions, now);
-    let node_lost = snapshot.node_loss.report(lws, conditions, now);
-    let stuck = snapshot.stuck_pods.report(lws, conditions, now);
-    let delayed = delayed_recreation::report(lws, &snapshot.leaders, conditions, now);
-    let surge_eviction = surge_evictions::report(lws, summary, conditions, now);
+    let ignored_policy = budget::update_condition(snapshot.pdbs.as_ref(), conditions, timers.now);
+    let node_lost = snapshot.node_loss.report(lws, conditions, timers.now);
+    let stuck = snapshot.stuck_pods.report(lws, conditions, timers);
+    let delayed = delayed_recreation::report(lws, &snapshot.leaders, conditions, timers.now);
+    let surge_eviction = surge_evictions::report(lws, summary, conditions, timers.now);
     let unsupported = lws
         .unsupported
-        .report(lws, lws.meta.generation, conditions, now);
+        .report(lws, lws.meta.generation, conditions, timers.now);
     update.other_events.extend(rejection);
     update.other_events.extend(surge_eviction_wait_event(
         lws,
@@ -260,10 +276,16 @@ fn desired_status(
     update.other_events.extend(delayed);
     update.other_events.extend(surge_eviction);
     let status = &mut update.status;
-    let failing = failing_pods::report(snapshot, summary, &status_input.revision_key, status, now);
+    let failing = failing_pods::report(
+        snapshot,
+        summary,
+        &status_input.revision_key,
+        status,
+        timers.now,
+    );
     let failed = failing_pods::new_failure_events(lws, &status.recent_failures);
     let facts = health::facts(snapshot, summary, status);
-    status.state = facts.report(&mut status.conditions, lws.meta.generation, now);
+    status.state = facts.report(&mut status.conditions, lws.meta.generation, timers.now);
     update.other_events.extend(failed);
     update.other_events.extend(failing);
     update

@@ -4,12 +4,12 @@
 pub(super) mod cause;
 pub(super) mod old_template;
 
-use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use lws_api::progress::RolloutProgress;
 
 use self::cause::StopCause;
 use super::context::LwsContext;
+use crate::model::Timers;
 use crate::model::{Lws, state};
 use crate::status::progress::exceeded;
 
@@ -23,7 +23,11 @@ pub(crate) struct NewGroups {
 
 impl StopCause {
     /// Returns why a rollout that is in progress must stop, or `None` if it may continue.
-    pub(super) fn assess(context: &LwsContext<'_>, new: NewGroups, now: Timestamp) -> Option<Self> {
+    pub(super) fn assess(
+        context: &LwsContext<'_>,
+        new: NewGroups,
+        timers: &Timers,
+    ) -> Option<Self> {
         let (lws, key) = (context.lws, &context.revision.key);
         let set = &context.snapshot.surge_evictions;
         // If the new revision is failing, an eviction gets a surge group of the old one, unless
@@ -32,19 +36,19 @@ impl StopCause {
         // `fix_that_fails_one_pull_replaces_a_surge_group_that_cannot_start`.
         let is_replacing = lws.is_failing(key)
             && !lws.was_ever_available(key)
-            && set.needs_surge_group(now)
+            && set.needs_surge_group(timers)
             && set
-                .available(now)
+                .available(timers)
                 .any(|it| !context.snapshot.may_fix(key, &it.leader))
             && context.limits.desired_replicas > 0;
-        Self::by_user_or_deadline(context, new, now)
+        Self::by_user_or_deadline(context, new, timers)
             .or(is_replacing.then_some(Self::ReplacingGroup))
     }
 
     fn by_user_or_deadline(
         context: &LwsContext<'_>,
         new: NewGroups,
-        now: Timestamp,
+        timers: &Timers,
     ) -> Option<Self> {
         let lws = context.lws;
         if context.is_paused {
@@ -55,7 +59,7 @@ impl StopCause {
         let is_past_deadline = match &lws.status.rollout_progress {
             Some(progress) => {
                 progress.target == progress_target(lws, &context.revision.key)
-                    && exceeded(Some(progress), deadline, now).is_some()
+                    && exceeded(Some(progress), deadline, timers).is_some()
             }
             // A rejected template clears `status.rolloutProgress`, but the previous rollout is
             // still in place. If that rollout had stalled, keep it stopped.

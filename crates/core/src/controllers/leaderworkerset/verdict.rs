@@ -1,7 +1,6 @@
 //! Decides what a LeaderWorkerSet (LWS) needs in order to run the selected template, before any
 //! write is planned.
 
-use jiff::Timestamp;
 use lws_api::leaderworkerset::GroupIdentity;
 
 use super::context::LwsContext;
@@ -16,6 +15,7 @@ use super::start::{self, Starts};
 use super::template::revisions::{RevisionObject, RevisionReason};
 use super::template::template_check;
 use crate::gang_scheduling::{GangReadiness, LwsGangPlan};
+use crate::model::Timers;
 use crate::policies::disruption::budget::PdbWrite;
 use crate::policies::disruption::surge_evictions::Replacements;
 
@@ -49,17 +49,17 @@ pub(super) enum LeaderRollout<'a> {
 }
 
 impl<'a> LeaderRollout<'a> {
-    pub fn decide(context: &LwsContext<'a>, now: Timestamp) -> Self {
+    pub fn decide(context: &LwsContext<'a>, timers: &Timers) -> Self {
         match context.lws.spec.group_identity() {
-            GroupIdentity::Ordinal => Self::Ordinal(OrdinalRollout::decide(context, now)),
-            GroupIdentity::Hash => Self::Hash(HashRollout::decide(context, now)),
+            GroupIdentity::Ordinal => Self::Ordinal(OrdinalRollout::decide(context, timers)),
+            GroupIdentity::Hash => Self::Hash(HashRollout::decide(context, timers)),
         }
     }
 }
 
 impl<'a> LwsVerdict<'a> {
     /// Makes all decisions for the template in `context` and the next step of its `rollout`.
-    pub fn decide(context: &LwsContext<'a>, rollout: &LeaderRollout<'a>, now: Timestamp) -> Self {
+    pub fn decide(context: &LwsContext<'a>, rollout: &LeaderRollout<'a>, timers: &Timers) -> Self {
         let snapshot = context.snapshot;
         let replacements = match rollout {
             LeaderRollout::Ordinal(rollout) => rollout.replacements.clone(),
@@ -67,34 +67,34 @@ impl<'a> LwsVerdict<'a> {
         };
         let (starts, counts, next_step) = match rollout {
             LeaderRollout::Ordinal(rollout) => {
-                let decisions = start::ordinal_start_decisions(snapshot, now);
+                let decisions = start::ordinal_start_decisions(snapshot, timers.now);
                 let starts = start::decide(snapshot, decisions, &replacements.gated);
                 let counts = CountsVerdict::for_ordinal(context, rollout.next.replicas);
                 (starts, counts, Some(rollout.next))
             }
             LeaderRollout::Hash(rollout) => {
-                let decisions = rollout.start_decisions(context, now);
+                let decisions = rollout.start_decisions(context, timers);
                 let starts = start::decide(snapshot, decisions, &replacements.gated);
                 let counts = CountsVerdict::for_hash(context, &start::starting(&starts));
                 (starts, counts, None)
             }
         };
-        let retry = CreateRetry::decide(snapshot, now);
-        let gangs = scheduling::assess_gangs(context, next_step, now);
+        let retry = CreateRetry::decide(snapshot, timers.now);
+        let gangs = scheduling::assess_gangs(context, next_step, timers.now);
         let readiness = gangs
             .as_ref()
             .map_or(&GangReadiness::Ready(None), |it| &it.readiness);
         let workload = match (readiness, rollout) {
             (GangReadiness::Blocked, _) => None,
             (GangReadiness::Ready(pod_group), LeaderRollout::Ordinal(rollout)) => {
-                Some(rollout.workload(context, pod_group.as_ref(), retry.as_ref(), now))
+                Some(rollout.workload(context, pod_group.as_ref(), retry.as_ref(), timers))
             }
             (GangReadiness::Ready(pod_group), LeaderRollout::Hash(rollout)) => {
-                Some(rollout.workload(context, pod_group.as_ref(), retry.as_ref(), now))
+                Some(rollout.workload(context, pod_group.as_ref(), retry.as_ref(), timers))
             }
         };
         let pdbs = match &snapshot.pdbs {
-            Some(pdbs) => pdbs.writes(|_| u32::try_from(context.lws.spec.replicas()).ok(), now),
+            Some(pdbs) => pdbs.writes(|_| u32::try_from(context.lws.spec.replicas()).ok(), timers),
             None => Vec::new(),
         };
         Self {

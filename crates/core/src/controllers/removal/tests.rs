@@ -1,5 +1,5 @@
 use super::*;
-use crate::plan::PodFailureKind;
+use crate::plan::FailureKind;
 use crate::testing::{default_lws, deletes_only_if_unchanged, leader, leader_sts, worker};
 
 /// Describes a step as the kind that it checks, or as the options of its deletion.
@@ -26,7 +26,7 @@ fn each_removal_checks_its_guards_before_it_deletes() {
     let cause = || PodFailureCause {
         pod: "demo-0-1".into(),
         node: "node".into(),
-        kind: PodFailureKind::Restarted,
+        kind: FailureKind::Restarted,
         container: None,
         message: Box::default(),
     };

@@ -206,7 +206,7 @@ const CAUSES: &[Causes] = &[
     },
     Causes {
         file: "plan/cause.rs",
-        name: "PodFailureKind",
+        name: "FailureKind",
         rows: &[
             ("Restarted", "Recreates a failed group"),
             ("StartupDeadline", "Recreates a group that does not start"),

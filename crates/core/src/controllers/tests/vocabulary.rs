@@ -11,6 +11,7 @@ use crate::controllers::disaggregatedset::readiness;
 use crate::controllers::disaggregatedset::slice::planner_input;
 use crate::controllers::leaderworkerset::tests::fixture::{reconcile, revision, without_children};
 use crate::controllers::leaderworkerset::{self, ordinal};
+use crate::model::Timers;
 use crate::model::{Lws, Pod};
 use crate::policies::capacity::cannot_serve;
 use crate::policies::disruption::groups::is_evictable;
@@ -45,7 +46,7 @@ fn group_is_partially_scheduled_if_a_quota_rejects_its_worker() {
         let mut cache = Cache::default();
         add(&mut cache, &set, [leader("demo", 0).size(3).on_node("a")]);
         cache.put(worker_sts("demo", 0));
-        let members = cache.members(cache.pod(&key("demo-0")).unwrap());
+        let members = cache.group(cache.pod(&key("demo-0")).unwrap());
         let pending = leaderworkerset::observe(set.key(), &cache).unwrap().pending;
         let answers = [
             members.is_partially_scheduled(&set),
@@ -71,7 +72,7 @@ fn failed_group_whose_containers_are_ready_again_does_not_serve() {
         let mut cache = Cache::default();
         add(&mut cache, &set, [pod.clone()]);
         let snapshot = leaderworkerset::observe(set.key(), &cache).unwrap();
-        let groups = ordinal::groups::groups(&snapshot, "v1", |_| false, NOW);
+        let groups = ordinal::groups::groups(&snapshot, "v1", |_| false, &Timers::new(NOW));
         let role = readiness::observe(&set, &cache).unwrap();
         let answers = [
             is_evictable(&set, &pod.build(), &cache),
@@ -115,7 +116,7 @@ fn role_is_unscheduled_only_without_a_scheduled_group_and_a_queue_causes_no_recl
         add(&mut cache, &role("decode"), leaders);
         let planned = readiness::observe(&role("decode"), &cache).unwrap();
         assert_eq!(planned.is_unscheduled_role, is_unscheduled_role);
-        let loading = cache.members(cache.pod(&key("prefill-0")).unwrap());
+        let loading = cache.group(cache.pod(&key("prefill-0")).unwrap());
         assert_eq!(cannot_serve(&loading, &role("prefill"), &cache), reclaims);
         // The capacity controller does not look at a set that is only queued.
         let competing = capacity::observe(&key("decode").namespace, &cache).unwrap_or_default();
@@ -140,7 +141,10 @@ fn only_a_revision_that_is_newer_than_the_target_is_rolled_back() {
         let pod = leader("demo", number).size(3).revision(&number.to_string());
         set.leaders.push(pod.ready().shared());
     }
-    let groups = ordinal::groups::states(&ordinal::groups::groups(&set, "2", |_| false, NOW), 4);
+    let groups = ordinal::groups::states(
+        &ordinal::groups::groups(&set, "2", |_| false, &Timers::new(NOW)),
+        4,
+    );
     assert_eq!(
         [1, 3].map(|index| groups[&index].may_be_serving),
         [true, false]

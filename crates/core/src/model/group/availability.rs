@@ -3,8 +3,6 @@
 //! The time counts from the last transition of each pod's `Ready` condition. So it survives a
 //! restart of the controller, and starts again after any pod of the group was unready.
 
-use std::time::Duration;
-
 use jiff::{SignedDuration, Timestamp};
 
 use crate::model::Pod;
@@ -28,12 +26,6 @@ pub fn available_at<'a>(
             Some(latest)
         }
     })
-}
-
-/// Returns the delay until the earliest of `times` that is still in the future.
-pub fn until_next(times: impl IntoIterator<Item = Timestamp>, now: Timestamp) -> Option<Duration> {
-    let next = times.into_iter().filter(|time| *time > now).min()?;
-    Some(next.duration_since(now).unsigned_abs())
 }
 
 #[cfg(test)]
@@ -66,12 +58,5 @@ mod tests {
             let group = [pod("True", Some(10)), worker];
             assert_eq!(available_at(&group, minimum), expected, "{group:?}");
         }
-    }
-
-    #[test]
-    fn delay_ignores_times_that_have_passed() {
-        let times = [at(9), at(30), at(10), at(17)];
-        assert_eq!(until_next(times, at(10)), Some(Duration::from_secs(7)));
-        assert_eq!(until_next(times, at(30)), None);
     }
 }

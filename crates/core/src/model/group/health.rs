@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use super::GroupView;
+use crate::model::numbers::count;
 use crate::model::{IgnoredContainers, Pod};
 
 /// Whether a group is serving, or why it is not. If several variants apply, the first is used.
@@ -29,6 +30,21 @@ impl Health {
         GroupView::of_leader(leader).health(leader.ready)
     }
 
+    /// Returns the health of the group of `leader` from the `pods` with its labels, the leader
+    /// included.
+    ///
+    /// Evictions, budgets and metrics all judge a group this way, because a PodDisruptionBudget also
+    /// goes by labels. It needs no StatefulSet, so a group stays protected while its own is orphaned.
+    pub fn of_pods<'a>(
+        leader: &Pod,
+        pods: impl Iterator<Item = &'a Pod>,
+        ignored: &IgnoredContainers,
+    ) -> Self {
+        let up = count(pods.filter(|pod| ignored.is_up(pod)));
+        let is_ready = ignored.is_up(leader) && up >= leader.group_size().unwrap_or(1);
+        GroupView::of_leader(leader).health(is_ready)
+    }
+
     /// Returns whether the group is *serving*: it is ready, is not terminating and has not failed.
     pub fn is_serving(self) -> bool {
         self == Self::Serving
@@ -52,15 +68,9 @@ impl GroupView<'_> {
         }
     }
 
-    /// Returns the health of the group, with readiness from [`Self::is_ready_by_labels`]. `pods`
-    /// are the pods with the group's index label.
-    pub fn health_by_labels(self, pods: &[&Pod], ignored: &IgnoredContainers) -> Health {
-        self.health(self.is_ready_by_labels(pods, ignored))
-    }
-
     /// Like [`health`](Self::health), but a ready group also counts as `Leaving` if one of its
     /// `workers` is terminating.
-    pub fn health_with(self, workers: &[Arc<Pod>], is_ready: bool) -> Health {
+    pub(crate) fn health_with(self, workers: &[Arc<Pod>], is_ready: bool) -> Health {
         if is_ready && workers.iter().any(|pod| pod.meta.is_terminating()) {
             return Health::Leaving;
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use lws_api::failure::{FailureAction, FailurePolicy};
 
-use crate::model::Pod;
+use crate::model::{Lws, Pod};
 
 /// The containers that a `failurePolicy` rule with the action `Ignore` matches for any exit code.
 /// They may be unready without making their group unready.
@@ -35,6 +35,11 @@ impl IgnoredContainers {
             }
         }
         ignored
+    }
+
+    /// Reads the `failurePolicy` of `lws`.
+    pub fn of_set(lws: &Lws) -> Self {
+        Self::of(lws.spec.failure_policy.as_ref())
     }
 
     /// Returns whether no container is ignored.

@@ -1,10 +1,8 @@
 //! The scheduling state of a group.
 
-use std::sync::Arc;
-
 use jiff::Timestamp;
 
-use super::GroupView;
+use super::{Group, GroupView};
 use crate::model::numbers::count;
 use crate::model::{Lws, Pod, state};
 
@@ -51,21 +49,7 @@ impl Placement {
     }
 }
 
-/// The existing pods of one group.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Members {
-    /// The leader, which may be terminating.
-    pub leader: Arc<Pod>,
-    /// The worker pods that belong to `leader`.
-    pub workers: Vec<Arc<Pod>>,
-}
-
-impl Members {
-    /// Iterates over the leader, and then the workers.
-    pub fn pods(&self) -> impl Iterator<Item = &Pod> {
-        std::iter::once(&*self.leader).chain(self.workers.iter().map(Arc::as_ref))
-    }
-
+impl Group {
     /// Returns the scheduling state of this group, which belongs to `lws`.
     pub fn placement(&self, lws: &Lws) -> Placement {
         let view = GroupView::of_leader(&self.leader);

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use jiff::{SignedDuration, Timestamp};
 use lws_api::failure::FailurePolicy;
 
-use crate::model::{Lws, Members, Pod, state};
+use crate::model::{Group, Lws, Pod, state};
 
 /// How long a rollout waits for an unready or unschedulable pod before it deletes old groups
 /// because of that pod.
@@ -22,7 +22,7 @@ pub const ROLLOUT_TOLERANCE: SignedDuration = SignedDuration::from_secs(60);
 /// The period is `unreadyDeadlineSeconds`, capped at that field's default because node drains have
 /// time limits.
 // Test: `newly_unready_group_is_kept_until_its_deadline`.
-pub fn eviction_deadline(lws: &Lws, group: &Members) -> Option<Timestamp> {
+pub fn eviction_deadline(lws: &Lws, group: &Group) -> Option<Timestamp> {
     if !state::was_ready(&group.leader.meta) {
         return None;
     }

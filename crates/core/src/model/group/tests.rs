@@ -77,6 +77,18 @@ impl Objects {
         GroupView::new(&self.leader, self.sts.as_ref())
     }
 
+    fn group(&self) -> Group {
+        Group::of_pods(
+            &crate::testing::lws("demo").build(),
+            self.leader.clone().into(),
+            self.workers.clone(),
+        )
+    }
+
+    fn serves(&self, ignored: &IgnoredContainers) -> bool {
+        Health::of_pods(&self.leader, self.group().pods(), ignored).is_serving()
+    }
+
     fn sts(&mut self) -> &mut StatefulSet {
         self.sts.as_mut().unwrap()
     }
@@ -103,7 +115,7 @@ fn names_that_hold<const N: usize>(predicates: [(&str, bool); N]) -> Vec<&str> {
 
 #[test]
 fn readiness_predicates_differ_in_what_they_check() {
-    let all = &["ready", "deployment", "serves", "all pods", "labels"];
+    let all = &["ready", "deployment", "labels"];
     let cases: &[Case<&[&str]>] = &[
         ("unchanged", |_| {}, all),
         ("size 1", |group| group.keep_only_the_leader("1"), all),
@@ -124,7 +136,7 @@ fn readiness_predicates_differ_in_what_they_check() {
                 group.leader.has_group_gate = true;
                 group.leader.ready = false;
             },
-            &["serves"],
+            &[],
         ),
         (
             "failed leader whose condition is outdated",
@@ -134,7 +146,7 @@ fn readiness_predicates_differ_in_what_they_check() {
         (
             "terminating leader",
             |group| group.leader.meta.deletion_timestamp = Some(at(0)),
-            &["ready", "all pods"],
+            &["ready"],
         ),
         (
             "unready worker",
@@ -147,22 +159,17 @@ fn readiness_predicates_differ_in_what_they_check() {
         (
             "terminating worker",
             |group| group.worker().meta.deletion_timestamp = Some(at(0)),
-            &["ready", "deployment", "all pods"],
-        ),
-        (
-            "worker on a lost node",
-            |group| group.worker().node = "lost".into(),
-            &["ready", "deployment", "all pods", "labels"],
+            &["ready", "deployment"],
         ),
         (
             "StatefulSet of a previous leader",
             |group| group.leader.meta.uid = "recreated".into(),
-            &["deployment", "serves", "labels"],
+            &["deployment", "labels"],
         ),
         (
             "StatefulSet in a rolling update",
             |group| group.sts().status.update_revision = "b".into(),
-            &["deployment", "serves", "labels"],
+            &["deployment", "labels"],
         ),
         (
             "StatefulSet scaled down",
@@ -171,7 +178,7 @@ fn readiness_predicates_differ_in_what_they_check() {
                 group.sts().replicas = 1;
                 group.sts().status.available = 1;
             },
-            &["ready", "deployment"],
+            &["deployment"],
         ),
         (
             "StatefulSet scaled up",
@@ -181,25 +188,11 @@ fn readiness_predicates_differ_in_what_they_check() {
     ];
     for (case, change, expected) in cases {
         let objects = Objects::after(*change);
-        let (group, workers) = (objects.view(), &objects.workers);
-        let pods: Vec<_> = group.pods(workers).collect();
+        let group = objects.view();
         let holding = names_that_hold([
             ("ready", group.is_ready()),
             ("deployment", group.is_ready_in_deployment()),
-            (
-                "serves",
-                group.can_serve(workers, &IgnoredContainers::default(), |pod| {
-                    &*pod.node == "lost"
-                }),
-            ),
-            (
-                "all pods",
-                group.are_all_pods_ready(workers, &IgnoredContainers::default()),
-            ),
-            (
-                "labels",
-                group.is_ready_by_labels(&pods, &IgnoredContainers::default()),
-            ),
+            ("labels", objects.serves(&IgnoredContainers::default())),
         ]);
         assert_eq!(holding, *expected, "{case}");
     }
@@ -215,10 +208,7 @@ fn group_is_available_once_all_its_pods_have_stayed_ready() {
     ];
     for (case, change, expected) in cases {
         let objects = Objects::after(*change);
-        let time =
-            objects
-                .view()
-                .available_at(&objects.workers, &IgnoredContainers::default(), Some(30));
+        let time = objects.group().available_at(Some(30));
         assert_eq!(time, expected.map(at), "{case}");
     }
 }
@@ -324,7 +314,10 @@ fn deletion_predicates_depend_on_what_is_deleted() {
             ("terminating", group.is_terminating()),
             ("recreating", group.is_recreating()),
             ("active", group.is_active()),
-            ("stable", group.is_stable(workers)),
+            (
+                "stable",
+                group.health_with(workers, true).is_serving() && group.is_observed(),
+            ),
         ]);
         assert_eq!(holding, *expected, "{case}");
     }
@@ -384,22 +377,11 @@ fn ignored_container_of_a_worker_keeps_a_group_ready_but_that_of_the_leader_does
         pod.ready = false;
         pod.partial_readiness = degraded.partial_readiness.clone();
     };
-    let is_ready = |objects: &Objects, ignored: &IgnoredContainers| {
-        let (view, workers) = (objects.view(), &objects.workers);
-        let is_ready = view.are_all_pods_ready(workers, ignored);
-        assert_eq!(
-            view.available_at(workers, ignored, Some(30)).is_some(),
-            is_ready
-        );
-        let pods: Vec<&Pod> = view.pods(workers).collect();
-        assert_eq!(view.is_ready_by_labels(&pods, ignored), is_ready);
-        is_ready
-    };
     let mut objects = Objects::after(|_| {});
     stop_log(Arc::make_mut(&mut objects.workers[0]));
-    assert!(is_ready(&objects, &ignored));
-    assert!(!is_ready(&objects, &IgnoredContainers::default()));
+    assert!(objects.serves(&ignored));
+    assert!(!objects.serves(&IgnoredContainers::default()));
     objects.leader.meta.labels = map(label::WORKER_INDEX, "0");
     stop_log(&mut objects.leader);
-    assert!(!is_ready(&objects, &ignored));
+    assert!(!objects.serves(&ignored));
 }

@@ -11,13 +11,13 @@ use crate::model::{Node, NodeTaint, is_positive};
 
 /// The size limit, in bytes, for a node selector, affinity or list of tolerations. Larger ones are
 /// ignored, because each is compared with every node.
-pub(crate) const MAX_CONSTRAINT_BYTES: usize = 16 << 10;
+pub const MAX_CONSTRAINT_BYTES: usize = 16 << 10;
 const REQUIRED_TERMS: &str =
     "/nodeAffinity/requiredDuringSchedulingIgnoredDuringExecution/nodeSelectorTerms";
 
 /// The scheduling constraints of a pod template that depend only on the node, and not on other pods
 /// or volumes.
-pub(crate) struct NodeFilter<'a> {
+pub struct NodeFilter<'a> {
     node_name: String,
     selector: BTreeMap<String, String>,
     terms: Vec<NodeSelectorTerm>,
@@ -30,7 +30,7 @@ pub(crate) struct NodeFilter<'a> {
 
 impl<'a> NodeFilter<'a> {
     /// Reads the constraints of a template. `used` are the nodes on which its pods already run.
-    pub(crate) fn new(template: &PodTemplate, used: &[&'a Node]) -> Self {
+    pub fn new(template: &PodTemplate, used: &[&'a Node]) -> Self {
         let containers = [template.containers(), template.init_containers()].concat();
         let is_requested = |resource: &str| {
             containers
@@ -60,7 +60,7 @@ impl<'a> NodeFilter<'a> {
 
     /// Adds tolerations for the taints that are named after these extended resources. The admission
     /// plugin ExtendedResourceToleration does the same for a pod that requests them.
-    pub(crate) fn requesting(mut self, resources: &BTreeSet<String>) -> Self {
+    pub fn requesting(mut self, resources: &BTreeSet<String>) -> Self {
         self.tolerations
             .extend(resources.iter().map(|name| Toleration {
                 key: Some(name.clone()),
@@ -73,7 +73,7 @@ impl<'a> NodeFilter<'a> {
 
     /// Returns whether a pod could run on `node`, assuming that the node is ready and has free
     /// capacity.
-    pub(crate) fn accepts(&self, node: &Node) -> bool {
+    pub fn accepts(&self, node: &Node) -> bool {
         let has_label =
             |(key, value): (&String, &String)| node.meta.labels.get(key) == Some(value.as_str());
         let has_resource = |name: &&str| node.extended_resources.iter().any(|it| it == *name);

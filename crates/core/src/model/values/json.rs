@@ -4,10 +4,10 @@
 use serde_json::Value;
 
 /// JSON pointers to the container lists of a pod or pod template.
-pub(crate) const CONTAINER_LISTS: [&str; 2] = ["/spec/containers", "/spec/initContainers"];
+pub const CONTAINER_LISTS: [&str; 2] = ["/spec/containers", "/spec/initContainers"];
 
 /// Returns the value at a JSON pointer, or null if there is none.
-pub(crate) fn raw<'a>(value: &'a Value, pointer: &str) -> &'a Value {
+pub fn raw<'a>(value: &'a Value, pointer: &str) -> &'a Value {
     value.pointer(pointer).unwrap_or(&Value::Null)
 }
 
@@ -24,7 +24,7 @@ pub fn list_at<'a>(value: &'a Value, pointer: &str) -> &'a [Value] {
 }
 
 /// Returns the list at a JSON pointer as a mutable slice.
-pub(crate) fn list_at_mut<'a>(value: &'a mut Value, pointer: &str) -> &'a mut [Value] {
+pub fn list_at_mut<'a>(value: &'a mut Value, pointer: &str) -> &'a mut [Value] {
     let list = value.pointer_mut(pointer).and_then(Value::as_array_mut);
     list.map(Vec::as_mut_slice).unwrap_or_default()
 }

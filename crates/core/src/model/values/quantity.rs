@@ -15,7 +15,7 @@ const BINARY_SUFFIXES: [&str; 7] = ["", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei"];
 
 /// A parsed quantity, such as `500m` or `1Gi`.
 #[derive(Clone, Debug)]
-pub(crate) struct Quantity {
+pub struct Quantity {
     decimal: String,
     format: Format,
 }
@@ -30,7 +30,7 @@ enum Format {
 
 impl Quantity {
     /// Parses a JSON string or number. Returns `None` if it is not a quantity.
-    pub(crate) fn parse(value: &Value) -> Option<Self> {
+    pub fn parse(value: &Value) -> Option<Self> {
         let decimal = match value {
             Value::Number(number) => parse_decimal(&number.to_string())?,
             other => parse_decimal(other.as_str()?)?,
@@ -91,7 +91,7 @@ impl Quantity {
     }
 
     /// Returns the value in units of 10^-9, rounded up, or `None` if it is negative or overflows.
-    pub(crate) fn nanos(&self) -> Option<i128> {
+    pub fn nanos(&self) -> Option<i128> {
         if self.decimal.starts_with('-') {
             return None;
         }

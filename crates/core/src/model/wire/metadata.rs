@@ -97,7 +97,7 @@ impl FieldManager {
 
 impl From<PartialMetadata> for Metadata {
     fn from(wire: PartialMetadata) -> Self {
-        let object_meta = ObjectMeta {
+        let mut object_meta = ObjectMeta {
             name: wire.name,
             generate_name: wire.generate_name,
             namespace: wire.namespace,
@@ -113,6 +113,7 @@ impl From<PartialMetadata> for Metadata {
             owner_references: wire.owner_references,
             ..ObjectMeta::default()
         };
+        crate::model::migrations::metadata(&mut object_meta);
         let keys = object_meta
             .labels
             .iter()

@@ -11,11 +11,11 @@ use lws_api::names::label;
 use super::stable::{is_stalled, required_roles, took_nodes_of_old_role};
 use super::{Lack, Pool, Shortage, UnscheduledRole};
 use crate::cache::Cache;
-use crate::model::{ContainerFault, IgnoredContainers, Lws, Members, Pod};
+use crate::model::{ContainerFault, Group, Lws, Pod};
 
 /// Returns whether an unready group cannot serve, as opposed to still loading its model.
 // Test: `only_a_group_that_cannot_start_or_was_never_available_cannot_serve`.
-pub fn cannot_serve(group: &Members, lws: &Lws, cache: &Cache) -> bool {
+pub fn cannot_serve(group: &Group, lws: &Lws, cache: &Cache) -> bool {
     NotServingReason::of(group, lws, cache).is_some()
 }
 
@@ -42,7 +42,7 @@ enum NotServingReason {
 
 impl NotServingReason {
     /// Returns the first reason why `group` cannot serve, or `None` if it may serve soon.
-    fn of(group: &Members, lws: &Lws, cache: &Cache) -> Option<Self> {
+    fn of(group: &Group, lws: &Lws, cache: &Cache) -> Option<Self> {
         let revision = group.leader.meta.label(label::REVISION);
         let mut blocked = group.pods().filter_map(|it| it.blocked_container.as_ref());
         if blocked.any(|container| !matches!(container.fault, ContainerFault::Crash(_))) {
@@ -83,7 +83,7 @@ fn needs_role_without_capacity(lws: &Lws, cache: &Cache) -> bool {
 #[derive(Clone, Debug, PartialEq)]
 pub struct NonServingGroup {
     /// The existing pods of the group.
-    pub members: Members,
+    pub members: Group,
     /// Whether the group cannot serve, as opposed to still loading its model.
     pub cannot_serve: bool,
 }
@@ -91,17 +91,13 @@ pub struct NonServingGroup {
 impl NonServingGroup {
     /// Returns the group of `leader` if it is unready, occupies capacity, and is not being removed.
     pub fn of(leader: &Arc<Pod>, lws: &Lws, cache: &Cache) -> Option<Self> {
-        let (members, view) = (cache.members(leader), cache.group_view(leader));
-        let ignored = IgnoredContainers::of(lws.spec.failure_policy.as_ref());
+        let members = cache.group(leader);
         // A pod without a node, for example with a mistyped node selector, still counts against a
         // quota. So it occupies capacity while a quota is exceeded.
         // Test: `group_without_a_node_occupies_capacity_only_while_a_quota_is_exceeded`.
         let holds_capacity = members.pods().any(Pod::is_bound)
             || (leader.is_unschedulable() && cache.peers_of(lws).any(Lws::exceeds_quota));
-        if !view.is_active()
-            || !holds_capacity
-            || view.are_all_pods_ready(&members.workers, &ignored)
-        {
+        if !members.view().is_active() || !holds_capacity || members.is_ready {
             return None;
         }
         Some(Self {
@@ -119,7 +115,7 @@ impl NonServingGroup {
         has_unusable_role: bool,
         cache: &Cache,
     ) -> Option<Self> {
-        let members = cache.members(leader);
+        let members = cache.group(leader);
         // Check all pods, because a worker can have a node while its leader has none.
         // Test: `surge_group_keeps_the_nodes_reclaimed_from_a_new_revision`.
         if has_unusable_role && members.pods().any(Pod::is_bound) {
@@ -196,7 +192,7 @@ impl CapacityDemand {
     }
 
     /// Returns whether `group` occupies nodes or quota that the pending groups could use.
-    pub fn could_use(&self, group: &Members) -> bool {
+    pub fn could_use(&self, group: &Group) -> bool {
         self.quota || group.pods().any(|pod| self.has_node_of(pod))
     }
 

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 
 use crate::cache::Cache;
-use crate::model::{Lws, Members, Placement, Pod, state};
+use crate::model::{Group, Lws, Placement, Pod, state};
 
 /// A reason why a group lacks capacity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,7 +25,7 @@ pub enum Lack {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Shortage {
     /// The existing pods of the group.
-    pub members: Members,
+    pub members: Group,
     /// The time since which a pod has been unschedulable, if the scheduler has recorded one.
     pub unschedulable_since: Option<Timestamp>,
     /// The time since which the group [lacks quota](Lack::Quota).
@@ -37,7 +37,7 @@ impl Shortage {
     /// Returns what a group of `lws` lacks. Returns `None` if the group lacks no capacity, or if
     /// its leader is terminating.
     // Test: `group_whose_leader_is_terminating_lacks_no_capacity`.
-    pub fn of(members: &Members, lws: &Lws, cache: &Cache) -> Option<Self> {
+    pub fn of(members: &Group, lws: &Lws, cache: &Cache) -> Option<Self> {
         if members.leader.meta.is_terminating() {
             return None;
         }
@@ -102,7 +102,7 @@ impl Shortage {
 /// exists but lacks pods, or if a pod lacks its ResourceClaim.
 // Tests: `group_lacks_quota_only_if_it_has_asked_for_a_worker_that_is_missing`,
 // `only_a_reported_wait_for_the_claim_of_a_template_is_a_lack_of_quota`.
-fn over_quota_since(group: &Members, lws: &Lws, cache: &Cache) -> Option<Timestamp> {
+fn over_quota_since(group: &Group, lws: &Lws, cache: &Cache) -> Option<Timestamp> {
     let reported = lws.over_quota_since()?;
     let worker_sts = cache.worker_sts_of(&group.leader);
     let for_workers = worker_sts.filter(|_| group.lacks_pods()).map(|it| &it.meta);
@@ -137,7 +137,7 @@ impl Shortages {
         let groups = leaders
             .into_iter()
             .filter(|leader| cache.is_member(lws, leader))
-            .filter_map(|leader| Shortage::of(&cache.members(leader), lws, cache));
+            .filter_map(|leader| Shortage::of(&cache.group(leader), lws, cache));
         Self {
             groups: groups.collect(),
             over_quota_since,
@@ -175,7 +175,7 @@ impl UnscheduledRole {
         let mut lacks_capacity = role.exceeds_quota();
         let mut is_queued = false;
         for leader in cache.leaders_of(role.key()) {
-            let group = cache.members(leader);
+            let group = cache.group(leader);
             match group.placement(role) {
                 // A pod with a nominated node only waits for other pods to exit, or to be bound.
                 Placement::Preempting

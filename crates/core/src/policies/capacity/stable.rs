@@ -6,26 +6,25 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{ds_label, label};
+use lws_api::record::RolloutPhase;
 
 use super::shortage::UnscheduledRole;
 use crate::cache::{Cache, RoleScope};
 use crate::model::numbers::{count, unsigned};
 use crate::model::recovery::ROLLOUT_TOLERANCE;
 use crate::model::{
-    Health, IntOrPercent, Lws, Members, Pod, Revision, Round, state, was_applied_after_failure,
+    Group, Health, IntOrPercent, Lws, Pod, Revision, Round, state, was_applied_after_failure,
     was_rolled_back,
 };
-use crate::status::conditions::{STALLED, availability, find_true};
-use crate::status::progress::DEADLINE_EXCEEDED;
 
 /// Returns whether the rollout of `lws`, or of its DisaggregatedSet, has exceeded
 /// `progressDeadlineSeconds`.
 pub fn is_stalled(lws: &Lws, cache: &Cache) -> bool {
-    let conditions = match RoleScope::of(lws, cache).role {
-        Some((ds, _)) => &ds.status.conditions,
-        None => &lws.status.conditions,
+    let record = match RoleScope::of(lws, cache).role {
+        Some((ds, _)) => &ds.status.record,
+        None => &lws.status.record,
     };
-    find_true(conditions, STALLED).is_some_and(|it| it.reason == DEADLINE_EXCEEDED)
+    record.phase == RolloutPhase::DeadlineExceeded
 }
 
 /// Returns whether the set is configured to lose no old group to a bad revision. That takes
@@ -168,7 +167,7 @@ fn counts_as_replica(leader: &Arc<Pod>, lws: &Lws, cache: &Cache) -> bool {
     if !leader.is_hash() && leader.meta.group_index() >= Some(unsigned(lws.spec.replicas())) {
         return Health::of_leader(leader) == Health::Serving;
     }
-    leader.is_exhausted() || !cache.members(leader).placement(lws).is_in_transit()
+    leader.is_exhausted() || !cache.group(leader).placement(lws).is_in_transit()
 }
 
 /// Returns whether a revision other than `stable` has been available and still has a group.
@@ -194,7 +193,7 @@ fn is_loading(revision: &str, lws: &Lws, cache: &Cache) -> bool {
     cache
         .leaders_of(lws.key())
         .filter(|leader| leader.meta.label(label::REVISION) == revision)
-        .map(|leader| cache.members(leader))
+        .map(|leader| cache.group(leader))
         .any(|group| group.placement(lws).is_scheduled() && !group.pods().any(Pod::cannot_start))
 }
 
@@ -241,7 +240,7 @@ pub fn old_group_lacks_capacity_at(lws: &Lws, cache: &Cache) -> Option<Timestamp
         // Test: `slow_load_is_not_failing_while_a_quota_rejects_only_new_groups`.
         let lacks_quota = || {
             let old = cache.leaders_of(set.key()).filter(|it| is_old(it));
-            let placed = old.filter(|it| cache.members(it).placement(set).is_scheduled());
+            let placed = old.filter(|it| cache.group(it).placement(set).is_scheduled());
             set.key() != lws.key()
                 || (protects_old_groups(set) && count(placed) < unsigned(set.spec.replicas()))
         };
@@ -288,10 +287,10 @@ pub fn has_unusable_role(child: &Lws, cache: &Cache) -> bool {
 /// Returns false if all other new roles have been available, because the new revision then only
 /// needs `group` to serve.
 // Test: `old_role_crashes_twice_beside_a_hang_on_a_full_pool`.
-pub(super) fn took_nodes_of_old_role(group: &Members, child: &Lws, cache: &Cache) -> bool {
+pub(super) fn took_nodes_of_old_role(group: &Group, child: &Lws, cache: &Cache) -> bool {
     let pending = child.meta.creation_timestamp..=group.placed_at();
     let went_down = |old: &Lws| {
-        let since = availability(&old.status.conditions).map(|it| it.last_transition_time.0);
+        let since = old.status.record.availability_time.as_ref().map(|it| it.0);
         old.status.ready_replicas == 0 && pending.contains(&since)
     };
     stable_roles(child, cache).any(went_down)

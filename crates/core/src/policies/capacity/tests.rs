@@ -71,7 +71,7 @@ fn shortage_says_what_a_group_lacks() {
 fn exclusive_group_is_confined_once_its_leader_is_bound() {
     let lws = demo().size(2).build();
     let cache = with_worker(&lws, unschedulable(worker("demo", 0, 1), ""));
-    let mut members = cache.members(cache.pod(&key("demo-0")).unwrap());
+    let mut members = cache.group(cache.pod(&key("demo-0")).unwrap());
     for (topology, node, expected) in [("rack", "a", true), ("rack", "", false), ("", "a", false)] {
         let first = leader("demo", 0).size(2).on_node(node);
         let exclusive = lws_api::names::annotation::EXCLUSIVE_TOPOLOGY;
@@ -85,7 +85,7 @@ fn exclusive_group_is_confined_once_its_leader_is_bound() {
 fn group_whose_leader_is_terminating_lacks_no_capacity() {
     let lws = demo().size(2).build();
     let cache = with_worker(&lws, unschedulable(worker("demo", 0, 1), ""));
-    let mut members = cache.members(cache.pod(&key("demo-0")).unwrap());
+    let mut members = cache.group(cache.pod(&key("demo-0")).unwrap());
     assert!(Shortage::of(&members, &lws, &cache).is_some());
     Arc::make_mut(&mut members.leader).meta.deletion_timestamp = Some(NOW);
     assert_eq!(Shortage::of(&members, &lws, &cache), None);
@@ -112,7 +112,7 @@ fn group_lacks_quota_only_if_it_has_asked_for_a_worker_that_is_missing() {
         if !has_sts {
             cache.delete(worker_sts("demo", 0));
         }
-        let members = cache.members(cache.pod(&key("demo-0")).unwrap());
+        let members = cache.group(cache.pod(&key("demo-0")).unwrap());
         let shortage = Shortage::of(&members, &lws, &cache);
         let lacks_quota = shortage.is_some_and(|it| it.lacks(Lack::Quota));
         assert_eq!(lacks_quota, expected, "{case}");
@@ -164,7 +164,7 @@ fn group_whose_leader_crashes_cannot_serve_unless_its_revision_was_available() {
         let status = json!({"everAvailableRevisions": [available]});
         let lws = demo().size(2).status(status).build();
         let cache = with_worker(&lws, worker("demo", 0, 1).on_node("b").ready());
-        let mut members = cache.members(cache.pod(&key("demo-0")).unwrap());
+        let mut members = cache.group(cache.pod(&key("demo-0")).unwrap());
         let unready = leader("demo", 0).size(2).revision("v1").unready();
         members.leader = waiting(unready, "CrashLoopBackOff").shared();
         assert_eq!(
@@ -274,7 +274,7 @@ fn only_a_reported_wait_for_the_claim_of_a_template_is_a_lack_of_quota() {
         let lws = demo().size(2).status(status).build();
         let claims = json!({"resourceClaims": [{"name": claim, field: "gpus"}]});
         let cache = with_worker(&lws, worker("demo", 0, 1).spec(claims));
-        let members = cache.members(cache.pod(&key("demo-0")).unwrap());
+        let members = cache.group(cache.pod(&key("demo-0")).unwrap());
         let shortage = Shortage::of(&members, &lws, &cache);
         let lacks_quota = shortage.is_some_and(|it| it.lacks(Lack::Quota));
         assert_eq!(lacks_quota, expected, "{reason} {claim} {field}");

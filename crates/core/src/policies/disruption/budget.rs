@@ -11,7 +11,6 @@ mod user_budgets;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
 
 use jiff::Timestamp;
 use k8s_openapi::api::policy::v1::PodDisruptionBudgetSpec;
@@ -21,7 +20,7 @@ use lws_api::names::{ds_label, label};
 use self::scope::BudgetScope;
 use self::user_budgets::UserBudgets;
 use crate::cache::Cache;
-use crate::model::availability::until_next;
+use crate::model::Timers;
 use crate::model::{Creator, Ds, Kind, Lws, Meta, Pdb, Target};
 use crate::plan::batch::BATCH_SIZE;
 use crate::plan::events::{Action, Event, Reference};
@@ -204,14 +203,19 @@ impl DisruptionBudgets {
     pub(crate) fn writes(
         &self,
         replicas: impl Fn(&str) -> Option<u32>,
-        now: Timestamp,
+        timers: &Timers,
     ) -> Vec<PdbWrite<'_>> {
         let mut writes = Vec::new();
         let mut needed = BTreeSet::new();
         for (name, scope) in &self.scopes {
             let desired = |users: &UserBudgets<'_>| {
                 let is_excluded = |group: &_| users.is_excluded(group);
-                scope.spec(replicas(&scope.role)?, users.own_members?, is_excluded, now)
+                scope.spec(
+                    replicas(&scope.role)?,
+                    users.own_members?,
+                    is_excluded,
+                    timers,
+                )
             };
             match self.coverage(name, scope) {
                 Coverage::Missing(users) => {
@@ -240,12 +244,6 @@ impl DisruptionBudgets {
         // rest.
         writes.truncate(BATCH_SIZE);
         writes
-    }
-
-    /// Returns the delay until a budget may need an update that no watch event triggers.
-    pub(crate) fn requeue_after(&self, now: Timestamp) -> Option<Duration> {
-        let scopes = self.scopes.values();
-        until_next(scopes.flat_map(|scope| scope.slices.deadlines()), now)
     }
 
     /// Returns the budgets that this controller created. Another controller may give its own budget

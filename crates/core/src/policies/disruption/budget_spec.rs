@@ -13,7 +13,7 @@ use crate::model::{IntOrPercent, Kind, Meta, Pod, Round};
 use crate::resources::{StringMap, int32, match_labels, owned_metadata, to_json};
 
 /// Returns how many of `replicas` groups must stay available, or `None` for a malformed policy.
-pub(crate) fn min_available(policy: &DisruptionPolicy, replicas: u32) -> Option<u32> {
+pub fn min_available(policy: &DisruptionPolicy, replicas: u32) -> Option<u32> {
     let resolve = |value| IntOrPercent::resolve(value, replicas, Round::Up);
     match (&policy.min_available, policy.max_unavailable()) {
         (Some(min), None) => resolve(min),

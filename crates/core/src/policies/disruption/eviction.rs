@@ -20,9 +20,10 @@ use super::groups::{self, SliceLoss};
 use super::stranded;
 use super::surge_evictions::{SurgeEvictionStage, SurgeEvictions};
 use crate::cache::{Cache, leader_name};
+use crate::model::Timers;
 use crate::model::identity::parse_ordinal;
 use crate::model::{
-    DRAIN_TAINTS, GroupView, Health, Kind, Lws, MemberLabels, Members, Meta, ObjectKey, Pod, Uid,
+    DRAIN_TAINTS, Group, GroupView, Health, Kind, Lws, MemberLabels, Meta, ObjectKey, Pod, Uid,
     state,
 };
 use crate::plan::events::{Action, Event, Reference};
@@ -72,7 +73,7 @@ impl EvictionRequest {
     /// that the node is about to shut down. A request that repeats the grace period of `pod`, as
     /// Cluster Autoscaler's does, is not urgent.
     // Test: `eviction_of_a_worker_marks_the_leader_and_waits_unless_it_is_urgent_or_a_dry_run`.
-    fn is_urgent(&self, pod: &Pod, group: &Members) -> bool {
+    fn is_urgent(&self, pod: &Pod, group: &Group) -> bool {
         let longest = group.pods().map(|it| it.grace_period_seconds).max();
         self.overrides_grace_period(pod) && self.grace_period_seconds < longest.map(i64::from)
     }
@@ -242,14 +243,14 @@ pub fn decide(request: &EvictionRequest, cache: &Cache, now: Timestamp) -> Evict
                 is_bound: pod.is_bound(),
             });
     }
-    decide_for_group(request, lws, &cache.members(leader), pod, cache, now)
+    decide_for_group(request, lws, &cache.group(leader), pod, cache, now)
 }
 
 /// Decides the eviction of `pod`, a member of `group` that is not terminating.
 fn decide_for_group(
     request: &EvictionRequest,
     lws: &Lws,
-    group: &Members,
+    group: &Group,
     pod: &Pod,
     cache: &Cache,
     now: Timestamp,
@@ -277,7 +278,7 @@ fn decide_for_group(
     }
 
     let slices = stranded::Slices::observe(lws, cache);
-    let is_released = slices.released(now).contains(&leader);
+    let is_released = slices.released(&Timers::new(now)).contains(&leader);
     // Wait for a surge group before checking any budget, because a surge group lets the budget
     // allow one more eviction. Do not wait if:
     // - The node is about to shut down.
@@ -320,7 +321,7 @@ fn decide_for_group(
             deadline.duration_since(now).as_secs_f64().ceil()
         ));
     }
-    let loss = SliceLoss::of(lws, leader, cache, now);
+    let loss = SliceLoss::of(lws, leader, cache, &Timers::new(now));
     if loss == SliceLoss::Last {
         let message = "no other slice has a ready group of every role yet; to evict anyway, \
                        set disruptionPolicy.maxUnavailable of this role to 100%";
@@ -349,7 +350,7 @@ fn decide_for_group(
 fn await_replacement(
     request: &EvictionRequest,
     lws: &Lws,
-    group: &Members,
+    group: &Group,
     pod: &Pod,
     cache: &Cache,
     now: Timestamp,
@@ -372,7 +373,7 @@ fn await_replacement(
         }
     };
     let renewal = surge_evictions.renewal(leader, now);
-    let (time, refusal) = match surge_evictions.stage(leader, now)? {
+    let (time, refusal) = match surge_evictions.stage(leader, &Timers::new(now))? {
         SurgeEvictionStage::Unmarked => (Some(now), Some(message(surge_evictions.wait))),
         SurgeEvictionStage::Waiting(left) => (renewal, Some(message(left))),
         SurgeEvictionStage::Replaced => (renewal, None),

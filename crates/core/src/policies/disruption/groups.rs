@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use lws_api::names::{ds_label, label};
+use lws_api::names::ds_label;
 
 use crate::cache::{Cache, RoleScope};
+use crate::model::Timers;
 use crate::model::numbers::{count, unsigned};
 use crate::model::serving::scarcest_role;
-use crate::model::{GroupView, IgnoredContainers, Lws, Members, Phase, Pod, recovery, state};
+use crate::model::{Group, Lws, Phase, Pod, recovery, state};
 use crate::policies::disruption::budget_spec;
-use crate::status::conditions::has_been_available;
 
 /// A `disruptionPolicy`, resolved for the groups of one LeaderWorkerSet or role.
 struct Limit {
@@ -52,7 +52,7 @@ impl Limit {
 // Test: `group_is_deleted_without_a_policy_or_if_its_budget_can_never_open`.
 pub(crate) fn is_evictable(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
     lws.spec.disruption_policy.is_some()
-        && is_serving(lws, leader, cache)
+        && cache.is_serving(lws, leader)
         && max_unavailable(lws, cache) > 0
 }
 
@@ -61,29 +61,18 @@ pub(super) fn max_unavailable(lws: &Lws, cache: &Cache) -> u32 {
     Limit::of(lws, cache).map_or(0, |limit| limit.desired.saturating_sub(limit.min_available))
 }
 
-pub(super) fn is_serving(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
-    let members: Vec<&Pod> = cache
-        .pods_with_index(lws.key(), leader.meta.label(label::GROUP_INDEX))
-        .map(|pod| &**pod)
-        .filter(|pod| cache.is_member(lws, pod))
-        .collect();
-    let ignored = IgnoredContainers::of(lws.spec.failure_policy.as_ref());
-    let view = GroupView::of_leader(leader);
-    view.health_by_labels(&members, &ignored).is_serving()
-}
-
 /// Returns until when a group that has just become unready is still protected from eviction,
 /// because it may only be busy. Returns `None` if the group is serving, has failed, or has a pod
 /// that is not running.
 // Test: `unready_group_that_will_not_recover_is_evicted_at_once`.
-pub(super) fn newly_unready_until(lws: &Lws, group: &Members, cache: &Cache) -> Option<Timestamp> {
+pub(super) fn newly_unready_until(lws: &Lws, group: &Group, cache: &Cache) -> Option<Timestamp> {
     let deadline = recovery::eviction_deadline(lws, group)?;
     let is_running = |pod: &Pod| {
         pod.phase == Phase::Running
             && !pod.meta.is_terminating()
             && cache.lost_node_of(pod).is_none()
     };
-    if is_serving(lws, &group.leader, cache)
+    if cache.is_serving(lws, &group.leader)
         || group.leader.has_failed_group()
         || has_replaced_worker(group)
         || group.lacks_pods()
@@ -103,14 +92,14 @@ pub(super) fn is_below_minimum(lws: &Lws, cache: &Cache) -> bool {
 }
 
 /// Returns whether a pod of the group is on a cordoned or deleted node.
-pub(super) fn is_drained(group: &Members, cache: &Cache) -> bool {
+pub(super) fn is_drained(group: &Group, cache: &Cache) -> bool {
     group.pods().any(|pod| cache.is_on_drained_node(pod))
 }
 
 /// Returns whether a worker was replaced while the controller was not running. Such a group may be
 /// ready, but is unlikely to work, so the group controller evicts it.
 // Test: `group_with_a_replaced_worker_does_not_wait`.
-pub(super) fn has_replaced_worker(group: &Members) -> bool {
+pub(super) fn has_replaced_worker(group: &Group) -> bool {
     let workers: Vec<&Pod> = group.workers.iter().map(Arc::as_ref).collect();
     state::WorkerRecord::read(&group.leader.meta)
         .is_some_and(|record| record.count == workers.len() && !record.matches(&workers))
@@ -122,7 +111,7 @@ pub(super) fn serving_groups<'a>(
     cache: &'a Cache,
 ) -> impl Iterator<Item = &'a Arc<Pod>> {
     let leaders = cache.leaders_of(lws.key());
-    leaders.filter(move |leader| is_serving(lws, leader, cache))
+    leaders.filter(move |leader| cache.is_serving(lws, leader))
 }
 
 /// Whether a group, or several groups together, are serving. Ordered from worst to best.
@@ -137,10 +126,10 @@ pub(super) enum ServingState {
 
 impl ServingState {
     fn of(lws: &Lws, leader: &Arc<Pod>, cache: &Cache) -> Self {
-        if is_serving(lws, leader, cache) {
+        if cache.is_serving(lws, leader) {
             return Self::Yes;
         }
-        newly_unready_until(lws, &cache.members(leader), cache).map_or(Self::No, Self::Until)
+        newly_unready_until(lws, &cache.group(leader), cache).map_or(Self::No, Self::Until)
     }
 
     /// Returns whether `lws` has at least `groups` serving groups.
@@ -168,8 +157,12 @@ impl ServingState {
 
     /// Returns whether the groups are serving, or became unready so recently that they are still
     /// protected at `now`.
-    pub fn counts_at(self, now: Timestamp) -> bool {
-        self > Self::Until(now)
+    pub fn counts_at(self, timers: &Timers) -> bool {
+        match self {
+            Self::No => false,
+            Self::Until(deadline) => timers.is_before(deadline),
+            Self::Yes => true,
+        }
     }
 }
 
@@ -189,7 +182,7 @@ pub(super) enum SliceLoss {
 impl SliceLoss {
     /// Returns the effect of evicting the group of `leader`.
     // Test: `last_slice_that_serves_is_kept_while_another_is_on_its_way_back`.
-    pub fn of(lws: &Lws, leader: &Arc<Pod>, cache: &Cache, now: Timestamp) -> Self {
+    pub fn of(lws: &Lws, leader: &Arc<Pod>, cache: &Cache, timers: &Timers) -> Self {
         let mut slices: BTreeMap<_, Vec<&Lws>> = BTreeMap::new();
         for child in cache.peers_of(lws) {
             // Include a role that a rollout has scaled to 0 or has yet to start, because the other
@@ -204,9 +197,9 @@ impl SliceLoss {
         }
         let own = slice_and_revision(lws);
         let own_roles = slices.remove(&own).unwrap_or_default();
-        if !ServingState::of(lws, leader, cache).counts_at(now)
+        if !ServingState::of(lws, leader, cache).counts_at(timers)
             || serving_groups(lws, cache).any(|other| other.meta.uid != leader.meta.uid)
-            || !ServingState::of_revision(&own_roles, cache).counts_at(now)
+            || !ServingState::of_revision(&own_roles, cache).counts_at(timers)
             || Limit::of(lws, cache).is_some_and(|limit| limit.min_available == 0)
         {
             return Self::Acceptable;
@@ -215,7 +208,7 @@ impl SliceLoss {
             let exhausted = cache
                 .leaders_of(role.key())
                 .filter(|leader| leader.is_exhausted());
-            has_been_available(&role.status.conditions)
+            role.status.record.has_been_available()
                 && unsigned(role.spec.replicas()) > count(exhausted)
         };
         match slices

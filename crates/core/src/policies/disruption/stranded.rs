@@ -8,11 +8,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use jiff::Timestamp;
 use lws_api::names::ds_label;
 
 use super::groups::{ServingState, is_drained, max_unavailable};
 use crate::cache::Cache;
+use crate::model::Timers;
 use crate::model::numbers::count;
 use crate::model::{Lws, Pod};
 use crate::policies::capacity::{Lack, Shortages};
@@ -73,7 +73,7 @@ impl Slices {
     /// leave its topology domain.
     // Tests: `budget_releases_the_cordoned_groups_of_one_stranded_slice_at_a_time`,
     // `failed_probe_releases_no_group`, `hung_group_is_released_at_its_deadline`.
-    pub fn released(&self, now: Timestamp) -> Vec<&Arc<Pod>> {
+    pub fn released(&self, timers: &Timers) -> Vec<&Arc<Pod>> {
         let mut down = count(
             self.slices
                 .iter()
@@ -81,12 +81,12 @@ impl Slices {
         );
         let mut released = Vec::new();
         for slice in &self.slices {
-            if !slice.has_drained_pod || slice.tied_groups.counts_at(now) {
+            if !slice.has_drained_pod || slice.tied_groups.counts_at(timers) {
                 continue;
             }
             // Apply the limits only to a slice that still serves. Evicting a slice that is already
             // down costs nothing.
-            if slice.serving.counts_at(now) {
+            if slice.serving.counts_at(timers) {
                 let others_down = down - u32::from(slice.serving != ServingState::Yes);
                 // Evicting the last serving slice causes an outage. Allow that only if all its pods
                 // are on drained nodes. A remaining pod would tie the new groups to the same full
@@ -103,19 +103,6 @@ impl Slices {
             released.extend(&slice.drained_leaders);
         }
         released
-    }
-
-    /// Returns the times at which a newly unready group stops counting as serving, which can change
-    /// the result of [`Self::released`].
-    pub fn deadlines(&self) -> impl Iterator<Item = Timestamp> {
-        let states = self
-            .slices
-            .iter()
-            .flat_map(|it| [it.serving, it.tied_groups]);
-        states.filter_map(|state| match state {
-            ServingState::Until(deadline) => Some(deadline),
-            ServingState::No | ServingState::Yes => None,
-        })
     }
 }
 
@@ -139,7 +126,7 @@ impl ObservedSlice {
                 .iter()
                 .filter(|set| set.meta.label(ds_label::ROLE) == role)
                 .flat_map(|set| cache.leaders_of(set.key()))
-                .filter(|leader| is_drained(&cache.members(leader), cache))
+                .filter(|leader| is_drained(&cache.group(leader), cache))
                 .cloned()
                 .collect(),
         }

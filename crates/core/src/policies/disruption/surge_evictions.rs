@@ -25,22 +25,22 @@ mod progress;
 mod queue;
 
 use std::collections::BTreeMap;
+use std::ops::Deref;
 use std::sync::Arc;
-use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 use lws_api::leaderworkerset::GroupIdentity;
 
 pub(crate) use self::observe::eviction_surge_of;
-pub(crate) use self::pairing::{RolloutFacts, RolloutPhase};
+pub(crate) use self::pairing::{RolloutFacts, RolloutRestriction};
 pub(crate) use self::progress::Replacements;
 pub use self::queue::Queue;
 use self::queue::after;
-use crate::model::availability::until_next;
+use crate::model::Timers;
 use crate::model::identity::parse_ordinal;
 use crate::model::recovery::ROLLOUT_TOLERANCE;
 use crate::model::state::replacements::{Cause, Replacement, State};
-use crate::model::{Members, Placement, Pod, clock, state};
+use crate::model::{Group, Placement, Pod, clock, state};
 
 /// The minimum time for which the eviction-request annotation stays valid after
 /// `waitForReplacementSeconds` has passed. Clients retry within 10 s, so the next retry is allowed
@@ -91,15 +91,14 @@ pub struct SurgeEvictions {
     /// The entries of the annotation `replacements`, by the name of the replaced group's leader.
     pub(crate) stored: BTreeMap<String, Replacement>,
     /// All groups, sorted by name. Omits the indexes that a scale-down is removing.
-    pub(crate) groups: Vec<ObservedGroup>,
+    pub(crate) groups: Vec<EvictionGroup>,
 }
 
 /// The facts about one group that decide whether an eviction waits for a replacement (surge) group.
 /// Surge groups are observed too.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct ObservedGroup {
-    pub leader: Arc<Pod>,
-    pub members: Members,
+pub(crate) struct EvictionGroup {
+    pub group: Group,
     /// The group index with `groupIdentity: Ordinal`, or `None` with `Hash`.
     pub index: Option<u32>,
     /// The time in the leader's eviction-request annotation, even if the annotation has expired.
@@ -114,10 +113,6 @@ pub(crate) struct ObservedGroup {
     /// eviction.
     pub newly_unready_until: Option<Timestamp>,
     pub placement: Placement,
-    /// Whether the group is scheduled. Workers that wait for a ready leader are not required.
-    pub is_placed: bool,
-    /// Whether the scheduler has found no node for a pod of the group.
-    pub is_unschedulable: bool,
     /// Whether some pods of the group occupy nodes or quota, and the others lack capacity.
     pub is_partially_scheduled: bool,
     /// Whether the group serves, or its revision has been available.
@@ -131,18 +126,33 @@ pub(crate) struct ObservedGroup {
     pub cannot_return_at: Option<Timestamp>,
 }
 
-impl ObservedGroup {
-    pub fn name(&self) -> &str {
-        &self.leader.key().name
+impl Deref for EvictionGroup {
+    type Target = Group;
+
+    fn deref(&self) -> &Group {
+        &self.group
+    }
+}
+
+impl EvictionGroup {
+    /// Returns whether the group is scheduled. Workers that wait for a ready leader are not
+    /// required.
+    pub fn is_placed(&self) -> bool {
+        self.placement.is_scheduled()
     }
 
-    pub fn is_available(&self, now: Timestamp) -> bool {
-        self.available_at.is_some_and(|time| time <= now)
+    /// Returns whether the scheduler has found no node for a pod of the group.
+    pub fn is_unschedulable(&self) -> bool {
+        self.placement == Placement::Unschedulable
+    }
+
+    pub fn is_available(&self, timers: &Timers) -> bool {
+        timers.has_passed(self.available_at)
     }
 
     /// Returns whether the group serves, or became unready so recently that it may only be busy.
-    pub fn may_serve(&self, now: Timestamp) -> bool {
-        self.available_at.is_some() || self.newly_unready_until > Some(now)
+    pub fn may_serve(&self, timers: &Timers) -> bool {
+        self.available_at.is_some() || timers.is_before(self.newly_unready_until)
     }
 }
 
@@ -161,7 +171,7 @@ pub(crate) enum SurgeEvictionStage {
 
 impl SurgeEvictions {
     /// Returns the group whose leader has this name.
-    pub(crate) fn group(&self, name: &str) -> Option<&ObservedGroup> {
+    pub(crate) fn group(&self, name: &str) -> Option<&EvictionGroup> {
         let position = self.groups.binary_search_by(|it| it.name().cmp(name));
         self.groups.get(position.ok()?)
     }
@@ -183,17 +193,17 @@ impl SurgeEvictions {
     }
 
     /// Returns when the eviction-request annotation of `group` expires.
-    fn mark_expiry(&self, group: &ObservedGroup) -> Option<Timestamp> {
+    fn mark_expiry(&self, group: &EvictionGroup) -> Option<Timestamp> {
         Some(after(group.marked_at?, self.wait + self.expiry_delay()))
     }
 
     /// Returns whether the leader of `group` has a valid eviction-request annotation.
-    pub(crate) fn is_marked(&self, group: &ObservedGroup, now: Timestamp) -> bool {
+    pub(crate) fn is_marked(&self, group: &EvictionGroup, timers: &Timers) -> bool {
         !self.wait.is_zero()
-            && self.mark_expiry(group) > Some(now)
+            && timers.is_before(self.mark_expiry(group))
             && !group
                 .marked_at
-                .is_some_and(|it| clock::is_implausible(it, now))
+                .is_some_and(|it| clock::is_implausible(it, timers.now))
     }
 
     /// Returns how long the eviction-request annotation stays valid after
@@ -214,27 +224,29 @@ impl SurgeEvictions {
 
     /// Returns the groups whose leader has a valid eviction-request annotation. Includes
     /// terminating groups.
-    pub(crate) fn marked(&self, now: Timestamp) -> impl Iterator<Item = &ObservedGroup> {
-        self.groups.iter().filter(move |it| self.is_marked(it, now))
+    pub(crate) fn marked(&self, timers: &Timers) -> impl Iterator<Item = &EvictionGroup> {
+        self.groups
+            .iter()
+            .filter(move |it| self.is_marked(it, timers))
     }
 
     /// Returns whether a stuck or lost pod keeps an Ordinal group from being recreated, so that the
     /// group gets a surge group.
-    pub(crate) fn cannot_return(&self, group: &ObservedGroup, now: Timestamp) -> bool {
-        !self.wait.is_zero() && group.cannot_return_at.is_some_and(|time| time <= now)
+    pub(crate) fn cannot_return(&self, group: &EvictionGroup, timers: &Timers) -> bool {
+        !self.wait.is_zero() && timers.has_passed(group.cannot_return_at)
     }
 
     /// Returns whether the set has a surge group for an eviction, or would get one if no rollout
     /// were in progress.
-    pub(crate) fn needs_surge_group(&self, now: Timestamp) -> bool {
+    pub(crate) fn needs_surge_group(&self, timers: &Timers) -> bool {
         self.eviction_surge > 0
-            || self.groups.iter().any(|it| self.cannot_return(it, now))
-            || self.marked(now).any(|it| !it.has_drain_ended)
+            || self.groups.iter().any(|it| self.cannot_return(it, timers))
+            || self.marked(timers).any(|it| !it.has_drain_ended)
     }
 
     /// Returns the available groups, including surge groups.
-    pub(crate) fn available(&self, now: Timestamp) -> impl Iterator<Item = &ObservedGroup> {
-        self.groups.iter().filter(move |it| it.is_available(now))
+    pub(crate) fn available(&self, timers: &Timers) -> impl Iterator<Item = &EvictionGroup> {
+        self.groups.iter().filter(move |it| it.is_available(timers))
     }
 
     /// Returns whether `group` serves, so that the other group of `entry` may leave.
@@ -243,25 +255,26 @@ impl SurgeEvictions {
     /// exception is a group whose own eviction was requested later, and so waits for a replacement
     /// in turn. Without it, the two groups would wait for each other.
     // Test: `group_waits_until_its_replacement_is_available_or_the_wait_is_over`.
-    fn can_replace(&self, group: &ObservedGroup, entry: &Replacement, now: Timestamp) -> bool {
-        if !self.is_marked(group, now) {
-            return group.is_available(now) && !group.is_cordoned;
+    fn can_replace(&self, group: &EvictionGroup, entry: &Replacement, timers: &Timers) -> bool {
+        if !self.is_marked(group, timers) {
+            return group.is_available(timers) && !group.is_cordoned;
         }
         let own = self.entry(group.name());
         let is_later = |own: &Replacement| (own.since, &own.group) > (entry.since, &entry.group);
-        group.is_available(now) && own.is_some_and(|it| it.cause == Cause::Eviction && is_later(it))
+        group.is_available(timers)
+            && own.is_some_and(|it| it.cause == Cause::Eviction && is_later(it))
     }
 
     /// Returns how far the eviction of `leader` is in its wait for a replacement (surge) group.
     /// Returns `None` if the eviction need not wait at all.
     // Test: `group_waits_until_its_replacement_is_available_or_the_wait_is_over`.
-    pub(crate) fn stage(&self, leader: &Pod, now: Timestamp) -> Option<SurgeEvictionStage> {
+    pub(crate) fn stage(&self, leader: &Pod, timers: &Timers) -> Option<SurgeEvictionStage> {
         let group = self.group(&leader.key().name)?;
         // Test: `newly_unready_group_waits_for_a_surge_group_like_a_ready_one`.
-        if self.wait.is_zero() || !group.may_serve(now) {
+        if self.wait.is_zero() || !group.may_serve(timers) {
             return None;
         }
-        if !self.is_marked(group, now) {
+        if !self.is_marked(group, timers) {
             return Some(SurgeEvictionStage::Unmarked);
         }
         let end = match self.eviction_of(leader) {
@@ -275,7 +288,7 @@ impl SurgeEvictions {
             }
             Some(entry) => {
                 let replacement = entry.replacement.as_deref().and_then(|it| self.group(it));
-                if replacement.is_some_and(|it| self.can_replace(it, entry, now)) {
+                if replacement.is_some_and(|it| self.can_replace(it, entry, timers)) {
                     return Some(SurgeEvictionStage::Replaced);
                 }
                 entry.wait_end(self.wait)
@@ -283,8 +296,8 @@ impl SurgeEvictions {
             // The controller has not recorded the request yet, or cannot write the workload.
             None => after(group.marked_at?, self.wait),
         };
-        Some(if end > now {
-            SurgeEvictionStage::Waiting(end.duration_since(now))
+        Some(if timers.is_before(end) {
+            SurgeEvictionStage::Waiting(end.duration_since(timers.now))
         } else {
             SurgeEvictionStage::TimedOut
         })
@@ -313,7 +326,7 @@ impl SurgeEvictions {
         self.failing_since.map(|it| after(it, ROLLOUT_TOLERANCE))
     }
 
-    /// Returns the delay until the next check, if a rollout must not begin yet because a group is
+    /// Returns whether a rollout must not begin yet, because a group is
     /// being replaced. The rollout would remove the surge group. If a bad revision then took that
     /// group's nodes, the evicted group could not be scheduled again.
     ///
@@ -322,17 +335,16 @@ impl SurgeEvictions {
     // Tests: `rollout_waits_only_for_a_replacement_that_is_under_way`,
     // `bad_rollout_begins_after_the_surge_eviction`,
     // `fix_replaces_a_surge_group_that_cannot_start`.
-    pub(crate) fn rollout_wait(&self, is_stalled: bool, now: Timestamp) -> Option<Duration> {
-        let gives_up_at = self.given_up_at();
+    pub(crate) fn delays_rollout(&self, is_stalled: bool, timers: &Timers) -> bool {
         if self.eviction_surge == 0
-            || gives_up_at.is_some_and(|time| time <= now)
+            || timers.has_passed(self.given_up_at())
             || (is_stalled && !self.is_beside_failed_rollout)
-            || !self.groups.iter().any(|it| it.may_serve(now))
+            || !self.groups.iter().any(|it| it.may_serve(timers))
         {
-            return None;
+            return false;
         }
         let rollout = RolloutFacts {
-            phase: RolloutPhase::Pending,
+            phase: RolloutRestriction::Pending,
             max_surge: 0,
             surge_groups: 0,
         };
@@ -353,25 +365,10 @@ impl SurgeEvictions {
                 Cause::StuckPod | Cause::Rollout => false,
             }
         };
-        let entries = self.pair(rollout, now).into_iter().map(|it| it.entry);
-        let ends = entries
+        let entries = self.pair(rollout, timers).into_iter().map(|it| it.entry);
+        entries
             .filter(is_under_way)
-            .map(|it| after(it.progress_time, self.wait.saturating_mul(2)));
-        let delay = until_next(ends, now)?;
-        Some(until_next(gives_up_at, now).map_or(delay, |it| it.min(delay)))
-    }
-
-    /// Returns the delay until the state of a group changes by itself, for example because its
-    /// eviction-request annotation expires.
-    pub(crate) fn requeue_after(&self, now: Timestamp) -> Option<Duration> {
-        let times = self.groups.iter().flat_map(|group| {
-            // A newly unready group only decides whether a surge group is kept.
-            let recovery = group
-                .newly_unready_until
-                .filter(|_| self.eviction_surge > 0);
-            [self.mark_expiry(group), group.cannot_return_at, recovery]
-        });
-        until_next(times.flatten(), now)
+            .any(|it| !timers.has_expired(it.progress_time, self.wait.saturating_mul(2)))
     }
 }
 

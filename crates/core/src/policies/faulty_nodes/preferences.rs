@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use super::ranking::NodeRanking;
 use crate::cache::Cache;
+use crate::model::Timers;
 use crate::model::state::{self, Annotated};
 use crate::model::{Lws, Node};
 
@@ -50,7 +51,7 @@ impl AvoidedNodes {
         if risks_a_small_rack(lws) && !log.failures.values().any(|it| it.failed_start) {
             return Self::default();
         }
-        let ranking = NodeRanking::of(&log, Some(revision), now);
+        let ranking = NodeRanking::of(&log, Some(revision), &Timers::new(now));
         let existing = |tier: Vec<&str>| {
             Vec::from_iter(tier.into_iter().filter_map(|it| cache.node(it).cloned()))
         };

@@ -4,10 +4,11 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use lws_api::capacity::{MAX_AVOIDED_NODES, NodeFailure};
 
 use crate::model::KUEUE_TIMEOUT;
+use crate::model::Timers;
 use crate::model::state::failure_log::FailureLog;
 use crate::model::state::recent_failures::STARTUP_DEADLINE_EXCEEDED;
 
@@ -49,14 +50,14 @@ impl<'a> NodeRanking<'a> {
     /// The failures of a revision that has never been available apply only to its own pods, because
     /// a bad image fails on every node.
     // Test: `failures_of_a_never_available_revision_apply_only_to_that_revision`.
-    pub fn of(log: &'a FailureLog, revision: Option<&str>, now: Timestamp) -> Self {
+    pub fn of(log: &'a FailureLog, revision: Option<&str>, timers: &Timers) -> Self {
         let applies = |it: &&NodeFailure| {
             it.revision.is_empty() || revision.is_none_or(|revision| revision == it.revision)
         };
         let mut ranking: BTreeMap<&str, FailureScore> = BTreeMap::new();
         for policy in &log.policies {
             let failures = log.failures.values().filter(applies);
-            let recent = failures.filter(|it| !has_expired(it, policy.period(), now));
+            let recent = failures.filter(|it| !has_expired(it, policy.period(), timers));
             let counts = counts(recent.clone());
             for (node, score) in scores(recent) {
                 // Avoid a node only after `afterFailures` failures. A retry on the same nodes
@@ -146,8 +147,8 @@ pub(super) fn scores<'a>(
 }
 
 /// Returns whether `period` has passed since a failure.
-pub(crate) fn has_expired(failure: &NodeFailure, period: Duration, now: Timestamp) -> bool {
-    failure.time.as_ref().is_some_and(|time| {
-        Duration::try_from(now.duration_since(time.0)).is_ok_and(|age| age >= period)
-    })
+pub(crate) fn has_expired(failure: &NodeFailure, period: Duration, timers: &Timers) -> bool {
+    let period = SignedDuration::try_from(period).unwrap_or(SignedDuration::MAX);
+    let time = failure.time.as_ref();
+    time.is_some_and(|time| timers.has_expired(time.0, period))
 }

@@ -6,6 +6,7 @@ use serde_json::json;
 use super::*;
 use crate::cache::Cache;
 use crate::model::KUEUE_TIMEOUT;
+use crate::model::Timers;
 use crate::model::state::failure_log::FailureLog;
 use crate::testing::{CacheExt, NOW, at, demo, failure_log, node, parse_conditions};
 
@@ -17,7 +18,7 @@ fn log(failures: &str) -> FailureLog {
 }
 
 fn tiers(log: &FailureLog, revision: Option<&str>) -> String {
-    let ranking = NodeRanking::of(log, revision, NOW);
+    let ranking = NodeRanking::of(log, revision, &Timers::new(NOW));
     Vec::from_iter(ranking.tiers().map(|tier| tier.concat())).join(" ")
 }
 
@@ -153,8 +154,17 @@ fn failures_of_a_never_available_revision_apply_only_to_that_revision() {
 #[test]
 fn failure_counts_for_a_day() {
     let log = log("ab!");
-    assert_eq!(NodeRanking::of(&log, None, at(86_399)).names().len(), 2);
-    assert!(NodeRanking::of(&log, None, at(86_400)).names().is_empty());
+    assert_eq!(
+        NodeRanking::of(&log, None, &Timers::new(at(86_399)))
+            .names()
+            .len(),
+        2
+    );
+    assert!(
+        NodeRanking::of(&log, None, &Timers::new(at(86_400)))
+            .names()
+            .is_empty()
+    );
 }
 
 #[test]
@@ -172,12 +182,12 @@ fn only_the_worst_of_very_many_failing_nodes_are_avoided() {
         let nodes = (first..first + 100).map(|index| format!("n{index}"));
         log.failures.get_mut(uid).unwrap().nodes = nodes.collect();
     }
-    let names = NodeRanking::of(&log, None, NOW).names();
+    let names = NodeRanking::of(&log, None, &Timers::new(NOW)).names();
     assert!(names.len() == MAX_AVOIDED_NODES && names.contains("z"));
 }
 
 fn explained(log: &FailureLog) -> Vec<String> {
-    let names = NodeRanking::of(log, None, NOW).names();
+    let names = NodeRanking::of(log, None, &Timers::new(NOW)).names();
     let avoided = Vec::from_iter(names.into_iter().map(str::to_owned));
     explain_avoided_nodes(&avoided, &log.failures)
 }

@@ -9,6 +9,7 @@ use lws_api::names::{annotation, label};
 use lws_core::controllers::group::GroupSnapshot;
 use lws_core::controllers::leaderworkerset::LwsSnapshot;
 use lws_core::controllers::leaderworkerset::limits::RolloutLimits;
+use lws_core::model::Timers;
 use lws_core::model::{Kind, Pod};
 use lws_core::plan::{Intent, Reason, Step};
 
@@ -159,7 +160,7 @@ fn is_old_revision_shrinking(snapshot: &LwsSnapshot, desired: &str, now: Timesta
 /// are stuck.
 fn terminating_groups(snapshot: &LwsSnapshot, now: Timestamp) -> usize {
     let (pods, unreplaced) = (&snapshot.pods, &snapshot.lws.status.unreplaced_groups);
-    let stuck = snapshot.stuck_pods.at(now);
+    let stuck = snapshot.stuck_pods.at(&Timers::new(now));
     let index = |pod: &Arc<Pod>| pod.meta.label(label::GROUP_INDEX).to_owned();
     let all: BTreeSet<String> = pods
         .iter()

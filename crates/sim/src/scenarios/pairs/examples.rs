@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use lws_api::names::annotation::OVERRIDES;
 use lws_api::names::ds_label;
-use lws_core::forecast::OVERRIDES_WITH_CAPACITY;
+use lws_forecast::OVERRIDES_WITH_CAPACITY;
 use serde_json::{Value, json};
 
 use super::cell::{Annotation, Capacity, Cell, Event, LOAD, REPAIR, Shape, State};

@@ -1,7 +1,7 @@
 //! A fix that waits for the user must serve once the user runs the command that the plugin prints.
 
-use lws_core::forecast::raise_max_unavailable;
 use lws_core::model;
+use lws_forecast::raise_max_unavailable;
 
 use super::cell::{Annotation, Capacity, Cell, Event, LOAD, Shape, State};
 use crate::actors::kubelet::ImageFault;

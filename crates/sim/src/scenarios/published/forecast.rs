@@ -8,8 +8,8 @@
 use jiff::SignedDuration;
 use lws_api::names::annotation::OVERRIDES;
 use lws_core::admission::set::mutate;
-use lws_core::forecast::{
-    self, Capacity, Cluster, Forecast, PredictedOutcome as Predicted, Remedy, Subject,
+use lws_forecast::{
+    self as forecast, Capacity, Cluster, Forecast, PredictedOutcome as Predicted, Remedy, Subject,
 };
 
 use super::{DEFAULT, MARGIN_SECONDS, OBSERVED_LOADS, recommended_overrides, set, table};

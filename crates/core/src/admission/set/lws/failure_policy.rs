@@ -118,7 +118,7 @@ fn check_probes(field: &str, pod: &PodTemplate, deadline: i32, errors: &mut Erro
 
 /// Returns the seconds that the container's startup probe allows for starting, or `None` without
 /// such a probe.
-pub(crate) fn startup_probe_seconds(container: &Value) -> Option<i64> {
+pub fn startup_probe_seconds(container: &Value) -> Option<i64> {
     let probe = container.get("startupProbe")?.as_object()?;
     // Treat 0 as unset, as Kubernetes does.
     let setting = |name: &str, default: i64| match probe.get(name).and_then(Value::as_i64) {

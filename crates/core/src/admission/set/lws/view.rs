@@ -9,9 +9,9 @@ use crate::admission::object::SubmittedMetadata;
 /// The field path of the group template.
 pub(in crate::admission) const TEMPLATE_PATH: &str = "spec.leaderWorkerTemplate";
 /// The label that assigns an object to a queue of Kueue.
-pub(crate) const KUEUE_QUEUE: &str = "kueue.x-k8s.io/queue-name";
+pub const KUEUE_QUEUE: &str = "kueue.x-k8s.io/queue-name";
 /// The annotation that Kueue's mutating webhook adds to the pod templates of an object it manages.
-pub(crate) const KUEUE_PARENT: &str = "kueue.x-k8s.io/pod-suspending-parent";
+pub const KUEUE_PARENT: &str = "kueue.x-k8s.io/pod-suspending-parent";
 
 /// A decoded LeaderWorkerSet, or the one that a DisaggregatedSet role would create.
 #[derive(Debug)]

@@ -18,7 +18,8 @@ fn entry<'a>(snapshot: &'a mut LogSnapshot, uid: &str) -> &'a mut NodeFailure {
 }
 
 fn status_patch(snapshot: &LogSnapshot, second: i64) -> Value {
-    update(snapshot, at(second)).map_or(Value::Null, |step| step.body()["status"].take())
+    update(snapshot, &Timers::new(at(second)))
+        .map_or(Value::Null, |step| step.body()["status"].take())
 }
 
 /// Returns the keys of the failures that the next write removes.
@@ -39,7 +40,10 @@ fn each_change_of_the_avoided_nodes_is_announced_once() {
         (&["c"], &["New pods avoid nodes a, b"]),
         (&["a", "b", "c"], &[]),
     ] {
-        let step = update(&snapshot("ab! ab! ab! C! C! C!", reported), NOW);
+        let step = update(
+            &snapshot("ab! ab! ab! C! C! C!", reported),
+            &Timers::new(NOW),
+        );
         let events = Vec::from_iter(step.iter().flat_map(|it| &it.on_success));
         assert_eq!(events.len(), expected.len(), "{reported:?}");
         for (event, start) in events.iter().zip(expected) {
@@ -55,6 +59,12 @@ fn new_failure_is_stored_with_the_current_time() {
     let patch = status_patch(&snapshot, 7);
     assert_eq!(patch["nodeFailures"]["000"]["time"], at(7).to_string());
     assert_eq!(patch["avoidedNodes"], json!(["a"]));
+}
+
+fn requeue_after(snapshot: &LogSnapshot, now: Timestamp) -> Option<std::time::Duration> {
+    let timers = Timers::new(now);
+    update(snapshot, &timers);
+    timers.requeue_after()
 }
 
 #[test]

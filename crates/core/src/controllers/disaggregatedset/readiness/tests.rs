@@ -19,10 +19,11 @@ struct Fixture {
 /// owner, the leader StatefulSet is called `leaders`, and the worker StatefulSet of `c-0` is called
 /// `c-0-set`.
 fn owned<T: Cached>(object: Builder<T>, owner: &str) -> Builder<T> {
-    object
-        .of_lws("c")
-        .generation(3)
-        .controlled_by("Owner", owner, &format!("{owner}-uid"))
+    object.of_lws("c").generation(3).controlled_by(
+        "Owner",
+        owner.trim_end_matches("-set"),
+        &format!("{owner}-uid"),
+    )
 }
 
 /// Starts the leader of a group without workers.
@@ -77,8 +78,8 @@ impl Fixture {
     }
 
     fn add_pod(&mut self, name: &str, owner: &str, is_ready: bool, patch: Value) {
-        self.cache
-            .put(leader(name, owner).ready_if(is_ready).patch(patch));
+        let pod = leader(name, owner).worker_index(u32::from(owner.ends_with("-set")));
+        self.cache.put(pod.ready_if(is_ready).patch(patch));
     }
 
     /// Adds the leaders of a [`parse_leaders`] list, index 0 first.
@@ -284,8 +285,7 @@ fn group_of_three(worker_sts: Value, is_last_ready: bool) -> Fixture {
     fixture.add_pod("c-0", "leaders", true, annotated(annotation::SIZE, "3"));
     fixture.add_sts("c-0", "c-0", 2, worker_sts);
     for (name, is_ready) in [("c-0-1", true), ("c-0-2", is_last_ready)] {
-        let patch = json!({"metadata": {"labels": {label::WORKER_INDEX: "1"}}});
-        fixture.add_pod(name, "c-0-set", is_ready, patch);
+        fixture.add_pod(name, "c-0-set", is_ready, json!({}));
     }
     fixture
 }

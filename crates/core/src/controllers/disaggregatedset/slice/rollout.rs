@@ -381,7 +381,8 @@ impl<'a> RolloutWrites<'a> {
         );
         for revision in deletable.iter().filter(|old| old.is_retired()) {
             // If the revision has PVCs to delete, keep it until the rollout completes. The PVCs are
-            // deleted only then, together with their LeaderWorkerSet.
+            // deleted only then, together with their LeaderWorkerSet. A slice that is `TooLarge`
+            // to plan does not count as in progress, so its retired revisions go at once.
             // Test: `retired_revision_with_deletable_claims_remains_until_completion`.
             if is_in_progress && revision.children.iter().any(|it| it.has_deletable_claims) {
                 continue;

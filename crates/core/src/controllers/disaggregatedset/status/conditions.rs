@@ -6,12 +6,14 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::disaggregatedset::{ReplicaStatus, Role};
 use lws_api::progress::RolloutProgress;
+use lws_api::record::StatusRecord;
 
 use crate::controllers::disaggregatedset::children::DsChild;
 use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
 use crate::controllers::disaggregatedset::sub_roles;
 use crate::controllers::disaggregatedset::targets::{DesiredRole, unresolved};
 use crate::controllers::disaggregatedset::timing;
+use crate::model::Timers;
 use crate::model::state;
 use crate::plan::batch::truncate_messages;
 use crate::status::conditions::{
@@ -22,6 +24,7 @@ use crate::status::conditions::{
 };
 use crate::status::message::{MAX_SENTENCES, sentences, with_detail, with_effect};
 use crate::status::progress::exceeded;
+use crate::status::record::Observations;
 use crate::status::state::{SetFacts, SetState};
 
 /// The maximum number of children that one condition message quotes.
@@ -61,7 +64,7 @@ impl DsHealth {
         failure: Option<ConditionDetail>,
         stalled: Option<ConditionDetail>,
         remedy: Option<&str>,
-        now: Timestamp,
+        timers: &Timers,
     ) -> Self {
         let stalled = stalled.or_else(|| child_condition(snapshot, STALLED));
         let child_failure = child_condition(snapshot, REPLICA_FAILURE);
@@ -75,7 +78,7 @@ impl DsHealth {
             .or_else(|| awaiting_min_ready(snapshot, entries))
             .or_else(|| stalled.clone())
             .or_else(|| child_failure.clone());
-        let pending = if snapshot.awaits_surge_eviction(now) && !snapshot.is_paused() {
+        let pending = if snapshot.awaits_surge_eviction(timers) && !snapshot.is_paused() {
             Some(ConditionDetail::waiting_for_surge_eviction())
         } else {
             pending.map(|detail| with_remedy(detail, remedy))
@@ -84,10 +87,10 @@ impl DsHealth {
 
         // After a missed deadline, do not count the rollout as complete while old children exist.
         // Otherwise scaling to 0 would clear the deadline, and the failed rollout would resume.
-        let is_stopped = snapshot.has_old_children() && timing::is_past_deadline(snapshot, now);
-        let progress = timing::track(snapshot, pending.is_none() && !is_stopped, now);
+        let is_stopped = snapshot.has_old_children() && timing::is_past_deadline(snapshot, timers);
+        let progress = timing::track(snapshot, pending.is_none() && !is_stopped, timers);
         let mut expired = None;
-        if let Some(missed) = exceeded(progress.as_ref(), timing::deadline(snapshot), now)
+        if let Some(missed) = exceeded(progress.as_ref(), timing::deadline(snapshot), timers)
             && let Some(detail) = failure.as_ref().or(pending.as_ref())
         {
             let message = with_effect(&missed.message, &detail.message);
@@ -100,6 +103,22 @@ impl DsHealth {
             expired,
             progress,
         }
+    }
+
+    /// Returns the next `status.record`.
+    pub fn record(&self, snapshot: &DsSnapshot, timers: &Timers) -> StatusRecord {
+        let observed = Observations {
+            stalled: self.stalled.as_ref(),
+            awaits_surge_eviction: snapshot.awaits_surge_eviction(timers) && !snapshot.is_paused(),
+            is_updating: snapshot.has_old_children(),
+            is_available: self.pending.is_none(),
+            has_surge_eviction: snapshot
+                .children
+                .list
+                .iter()
+                .any(|it| it.lws.has_surge_eviction()),
+        };
+        observed.record(&snapshot.ds.status.record, timers.now)
     }
 
     fn progressing(&self, stored: &[Condition]) -> DsCondition {
@@ -184,7 +203,7 @@ pub(super) fn report_state(
     entries: &[ReplicaStatus],
     remedy: Option<&str>,
     conditions: &mut Vec<Condition>,
-    now: Timestamp,
+    timers: &Timers,
 ) -> String {
     // Report unschedulable pods of old children only while the rollout is paused. Otherwise the
     // rollout is about to replace them.
@@ -210,7 +229,7 @@ pub(super) fn report_state(
         }),
         unschedulable: unschedulable.as_ref().map(|it| it.message.as_str()),
     };
-    facts.report(conditions, snapshot.ds.meta.generation, now)
+    facts.report(conditions, snapshot.ds.meta.generation, timers.now)
 }
 
 /// Finds an available child whose replacement of an evicted group has a problem, such as
@@ -392,7 +411,7 @@ fn with_remedy(detail: ConditionDetail, remedy: Option<&str>) -> ConditionDetail
 /// Quotes the `Reconciling` conditions of the first few children, which name their unready groups.
 /// Returns nothing during a rollout, or if the set has never been available.
 fn lost_groups(snapshot: &DsSnapshot) -> Vec<ConditionDetail> {
-    if snapshot.has_old_children() || !has_been_available(&snapshot.ds.status.conditions) {
+    if snapshot.has_old_children() || !snapshot.ds.status.record.has_been_available() {
         return Vec::new();
     }
     snapshot
@@ -410,10 +429,8 @@ fn child_condition(snapshot: &DsSnapshot, kind: &str) -> Option<ConditionDetail>
     });
     // Ignore an available child that is starting a replacement for a group that is to be evicted.
     // If a quota rejects the replacement, the set still has all its groups.
-    let is_available_during_surge_eviction = |child: &DsChild| {
-        child.lws.has_surge_eviction()
-            && find_true(&child.lws.status.conditions, AVAILABLE).is_some()
-    };
+    let is_available_during_surge_eviction =
+        |child: &DsChild| child.lws.has_surge_eviction() && child.lws.status.record.available;
     first_condition(
         current.filter(|child| !is_available_during_surge_eviction(child)),
         kind,

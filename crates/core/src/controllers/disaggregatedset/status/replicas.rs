@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::iter::zip;
 
-use jiff::Timestamp;
 use lws_api::disaggregatedset::{ReplicaStatus, RoleStatus};
 
 use crate::controllers::disaggregatedset::children::DsChild;
 use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
 use crate::controllers::disaggregatedset::sub_roles;
 use crate::controllers::disaggregatedset::targets::{self, DesiredRole, RoleTarget};
+use crate::model::Timers;
 use crate::model::serving::revision_serves;
 
 /// Group counts of one child, or of one sub-role in it.
@@ -29,15 +29,15 @@ struct ReportedCounts {
 pub(super) fn role_statuses(
     snapshot: &DsSnapshot,
     desired: &[DesiredRole],
-    now: Timestamp,
+    timers: &Timers,
 ) -> Vec<RoleStatus> {
-    let serving = serving_children(snapshot, desired, now);
+    let serving = serving_children(snapshot, desired, timers);
     let over_slices = |count: u64| {
         i32::try_from(count.saturating_mul(snapshot.slices().into())).unwrap_or(i32::MAX)
     };
     let observed = |role: &str, sub_role: Option<&str>| {
-        let all = sum(snapshot, &snapshot.children.list, role, sub_role, now)?;
-        let serving = sum(snapshot, serving.iter().copied(), role, sub_role, now)?;
+        let all = sum(snapshot, &snapshot.children.list, role, sub_role, timers)?;
+        let serving = sum(snapshot, serving.iter().copied(), role, sub_role, timers)?;
         Some(ReplicaStatus {
             replicas: all.replicas,
             ready_replicas: all.ready,
@@ -85,9 +85,9 @@ pub(super) fn existing(
     snapshot: &DsSnapshot,
     role: &str,
     sub_role: Option<&str>,
-    now: Timestamp,
+    timers: &Timers,
 ) -> Option<i32> {
-    Some(sum(snapshot, &snapshot.children.list, role, sub_role, now)?.replicas)
+    Some(sum(snapshot, &snapshot.children.list, role, sub_role, timers)?.replicas)
 }
 
 /// Resolves the rollout limits, treating unknown replica counts as 0, so that
@@ -122,7 +122,7 @@ fn stored(snapshot: &DsSnapshot, role: &str, sub_role: Option<&str>) -> Option<R
 fn serving_children<'a>(
     snapshot: &'a DsSnapshot,
     desired: &[DesiredRole],
-    now: Timestamp,
+    timers: &Timers,
 ) -> Vec<&'a DsChild> {
     let mut revisions: BTreeMap<_, Vec<&DsChild>> = BTreeMap::new();
     for child in &snapshot.children.list {
@@ -133,7 +133,7 @@ fn serving_children<'a>(
     }
     revisions.retain(|(_, revision), children| {
         let has_ready = |role: &str, sub_role: Option<&str>| {
-            sum(snapshot, children.iter().copied(), role, sub_role, now)
+            sum(snapshot, children.iter().copied(), role, sub_role, timers)
                 .is_some_and(|counts| counts.ready > 0)
         };
         if *revision == snapshot.target.revision {
@@ -163,11 +163,11 @@ fn sum<'a>(
     children: impl IntoIterator<Item = &'a DsChild>,
     role: &str,
     sub_role: Option<&str>,
-    now: Timestamp,
+    timers: &Timers,
 ) -> Option<ReportedCounts> {
     let mut total = ReportedCounts::default();
     for child in children.into_iter().filter(|child| child.role() == role) {
-        let counts = count(snapshot, child, sub_role, now)?;
+        let counts = count(snapshot, child, sub_role, timers)?;
         total.replicas = total.replicas.saturating_add(counts.replicas);
         total.ready = total.ready.saturating_add(counts.ready);
         total.available = total.available.saturating_add(counts.available);
@@ -183,7 +183,7 @@ fn count(
     snapshot: &DsSnapshot,
     child: &DsChild,
     sub_role: Option<&str>,
-    now: Timestamp,
+    timers: &Timers,
 ) -> Option<ReportedCounts> {
     // Count no groups for a deleted child that is held by another program's finalizer. Its pods are
     // stopping, but its status is no longer updated.
@@ -215,7 +215,7 @@ fn count(
             counts.replicas += 1;
             counts.ready += i32::from(group.is_ready);
             counts.available +=
-                i32::from(group.is_available(child.lws.spec.min_ready_seconds, now));
+                i32::from(group.is_available(child.lws.spec.min_ready_seconds, timers));
             counts.updated += 1;
         }
     }

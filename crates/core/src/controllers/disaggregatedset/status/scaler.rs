@@ -1,12 +1,12 @@
 //! Computes the status of a DisaggregatedSetRoleScaler, which an autoscaler reads through `/scale`.
 
-use jiff::Timestamp;
 use lws_api::names::{ds_label, label};
 use lws_api::rolescaler::DisaggregatedSetRoleScalerStatus;
 
 use super::replicas;
 use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
 use crate::controllers::disaggregatedset::targets::ScalingUnit;
+use crate::model::Timers;
 use crate::model::{Kind, RoleScaler, Target};
 use crate::plan::{Intent, OnError, Precondition, Reason, Step};
 use crate::status::conditions::{ConditionDetail, put};
@@ -17,13 +17,15 @@ pub(super) fn status_step(
     snapshot: &DsSnapshot,
     unit: &ScalingUnit,
     scaler: &RoleScaler,
-    now: Timestamp,
+    timers: &Timers,
 ) -> Option<Step> {
-    let mut status = scaler_status(snapshot, unit, scaler, now);
-    let event =
-        scaler
-            .unsupported
-            .report(scaler, scaler.meta.generation, &mut status.conditions, now);
+    let mut status = scaler_status(snapshot, unit, scaler, timers);
+    let event = scaler.unsupported.report(
+        scaler,
+        scaler.meta.generation,
+        &mut status.conditions,
+        timers.now,
+    );
     if status == scaler.status {
         return None;
     }
@@ -43,13 +45,20 @@ pub(super) fn scaler_status(
     snapshot: &DsSnapshot,
     unit: &ScalingUnit,
     scaler: &RoleScaler,
-    now: Timestamp,
+    timers: &Timers,
 ) -> DisaggregatedSetRoleScalerStatus {
-    let replicas = replicas::existing(snapshot, &unit.role, unit.sub_role.as_deref(), now);
+    let replicas = replicas::existing(snapshot, &unit.role, unit.sub_role.as_deref(), timers);
     let mut conditions = scaler.status.conditions.clone();
     let detail = ConditionDetail::new("Bound", "Scaler bound to a live DisaggregatedSet role");
     let generation = scaler.meta.generation;
-    put(&mut conditions, "Ready", "True", detail, generation, now);
+    put(
+        &mut conditions,
+        "Ready",
+        "True",
+        detail,
+        generation,
+        timers.now,
+    );
     DisaggregatedSetRoleScalerStatus {
         replicas: replicas.unwrap_or(scaler.status.replicas),
         selector: selector(&snapshot.ds.key().name, unit),

@@ -75,7 +75,7 @@ fn status(spec: Value, before: Value, children: Vec<DsChild>) -> DisaggregatedSe
     let mut observed = snapshot(ds, children);
     observed.target.revision = "new".to_owned();
     let desired = desired_roles(&observed.ds.spec, |_| None);
-    ds_status(&observed, &desired, None, None, None, NOW)
+    ds_status(&observed, &desired, None, None, None, &Timers::new(NOW))
 }
 
 /// Returns each role's desired (-1 if unknown), current, ready and updated replicas.
@@ -278,7 +278,12 @@ fn deleted_child_that_only_another_program_keeps_is_not_counted() {
     let children = vec![held_by_finalizer, ready("new", "a", 2)];
     let observed = snapshot(ds_with("pd", spec, json!({})), children);
     let unit = ScalingUnit::new("a", None);
-    let status = scaler_status(&observed, &unit, &scaler("pd", "a", "", 2), NOW);
+    let status = scaler_status(
+        &observed,
+        &unit,
+        &scaler("pd", "a", "", 2),
+        &Timers::new(NOW),
+    );
     assert_eq!(status.replicas, 2);
 }
 
@@ -289,7 +294,7 @@ fn scaler_status_counts_all_revisions_and_selects_leaders() {
     let mut observed = snapshot(ds_with("pd", spec, json!({})), children);
     observed.scalers = vec![scaler("pd", "a", "", 2)];
     let unit = ScalingUnit::new("a", None);
-    let status = scaler_status(&observed, &unit, &observed.scalers[0], NOW);
+    let status = scaler_status(&observed, &unit, &observed.scalers[0], &Timers::new(NOW));
     assert_eq!(status.replicas, 3);
     assert_eq!(
         status.selector,
@@ -590,16 +595,6 @@ fn available_set_reports_what_blocks_the_surge_eviction_of_a_child() {
 }
 
 #[test]
-fn ds_drops_the_old_name_of_the_surge_eviction_condition() {
-    let conditions_from = |stored: Value| {
-        let spec = json!({"roles": [role("a", json!({}))]});
-        status(spec, stored, vec![ready("new", "a", 2)]).conditions
-    };
-    let stored = json!({"conditions": [condition("Moving", "True", "FinishingMove", 1)]});
-    assert_eq!(conditions_from(stored), conditions_from(json!({})));
-}
-
-#[test]
 fn new_problem_leaves_one_warning() {
     for kind in ["NodeLost", "PodsFailing", REPLICA_FAILURE] {
         let reported = json!({"conditions": [condition(kind, "True", "Reason", 1)]});
@@ -658,7 +653,7 @@ fn reports_why_a_child_or_scaler_cannot_be_created() {
             });
         }
         assert!(!executor.outcome().aborted);
-        let steps = plan_status(&observed, &plan, executor.outcome(), NOW);
+        let steps = plan_status(&observed, &plan, executor.outcome(), NOW).steps;
         let Intent::Patch { body, .. } = &steps[0].intent else {
             panic!("{steps:?}")
         };

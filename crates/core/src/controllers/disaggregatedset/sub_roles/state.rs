@@ -344,7 +344,7 @@ mod tests {
 
     use super::*;
     use crate::controllers::disaggregatedset::tests::fixture::{
-        child, current_observation, labeled_group,
+        child, current_observation, labeled_group, with_readiness,
     };
 
     fn with_sub_roles(annotations: Value) -> DsChild {
@@ -405,9 +405,8 @@ mod tests {
     fn scale_down_costs_a_ready_group_unless_the_highest_ordinal_is_unready() {
         let child = with_sub_roles(json!({ds_annotation::SUBROLE_REPLICAS: r#"{"x":3}"#}));
         for (unready, expected) in [(0, 1), (1, 1), (2, 2)] {
-            let groups = (0..3).map(|ordinal| ChildGroup {
-                is_ready: ordinal != unready,
-                ..labeled_group("c", ordinal, &["x"])
+            let groups = (0..3).map(|ordinal| {
+                with_readiness(ordinal != unready, labeled_group("c", ordinal, &["x"]))
             });
             let observation = current_observation(3, groups.collect());
             let state = SubRoleState::new(&child, &observation).expect("valid annotations");
@@ -418,10 +417,7 @@ mod tests {
 
     #[test]
     fn only_ready_groups_with_consistent_labels_count() {
-        let broken = ChildGroup {
-            is_ready: false,
-            ..labeled_group("c", 3, &["x"])
-        };
+        let broken = with_readiness(false, labeled_group("c", 3, &["x"]));
         let leaving = ChildGroup {
             will_remain: false,
             ..labeled_group("c", 2, &["x"])

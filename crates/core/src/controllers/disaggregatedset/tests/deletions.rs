@@ -42,7 +42,7 @@ pub(super) fn unknown(parent: &str, field: &str) -> Unsupported {
 
 pub(super) fn move_to(observation: &mut Observation, node: &str) {
     for group in &mut observation.groups {
-        Arc::make_mut(&mut group.leader).node = node.into();
+        Arc::make_mut(&mut group.group.leader).node = node.into();
     }
 }
 
@@ -96,7 +96,7 @@ fn broken_revision_releases_capacity_only_if_the_target_can_use_its_nodes() {
                 continue;
             }
             for group in &mut observation.groups {
-                group.is_ready = false;
+                group.group.is_ready = false;
             }
         }
         let events = plan(&observed, at(0)).plan.events;
@@ -232,7 +232,7 @@ fn failing_old_role_is_retired_only_once_the_target_serves() {
                 move_to(observation, "in-pool");
             }
             for group in &mut observation.groups {
-                group.is_ready = !is_new && !is_decode;
+                group.group.is_ready = !is_new && !is_decode;
             }
         }
         let events = plan(&observed, at(900)).plan.events;

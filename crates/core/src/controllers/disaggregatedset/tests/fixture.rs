@@ -246,13 +246,21 @@ pub(crate) fn labeled_group(child: &str, ordinal: u32, labels: &[&str]) -> Child
     let mut pods = pods.collect::<Vec<_>>().into_iter();
     ChildGroup {
         placement: crate::model::Placement::Placed,
-        leader: pods.next().expect("a leader"),
-        workers: pods.collect(),
+        group: crate::model::Group {
+            leader: pods.next().expect("a leader"),
+            workers: pods.collect(),
+            is_ready: true,
+        },
         ordinal: Some(ordinal),
         is_partially_scheduled: false,
-        is_ready: true,
         will_remain: true,
     }
+}
+
+/// Returns `group` with the given readiness.
+pub(crate) fn with_readiness(is_ready: bool, mut group: ChildGroup) -> ChildGroup {
+    group.group.is_ready = is_ready;
+    group
 }
 
 /// Builds a DisaggregatedSet of 10 roles, each with a sub-role of a million replicas.

@@ -86,13 +86,10 @@ fn new_and_restored_revisions_get_the_next_number() {
     }
 }
 
-/// Sets the `Available` condition, as observed `age` generations ago.
+/// Records whether the set was available `age` generations ago.
 fn with_available(mut ds: Ds, status: &str, age: i64) -> Ds {
-    let condition = json!({
-        "type": "Available", "status": status, "observedGeneration": ds.meta.generation - age,
-        "reason": "", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z",
-    });
-    ds.status.conditions = vec![serde_json::from_value(condition).unwrap()];
+    ds.status.record.available = status == "True";
+    ds.status.observed_generation = ds.meta.generation - age;
     ds
 }
 

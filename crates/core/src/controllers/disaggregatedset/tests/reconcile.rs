@@ -51,7 +51,7 @@ pub(super) fn checked_steps(observed: &DsSnapshot) -> Vec<Step> {
 
 /// Plans the status writes of a reconcile in which no request fails.
 pub(super) fn status_steps(observed: &DsSnapshot) -> Vec<Step> {
-    plan_status(observed, &planned(observed), &Outcome::default(), NOW)
+    plan_status(observed, &planned(observed), &Outcome::default(), NOW).steps
 }
 
 pub(super) fn reasons(plan: &DsPlan) -> Vec<&'static str> {
@@ -109,7 +109,7 @@ fn hash_version_is_recorded_before_the_first_child() {
     outcome.results.push(StepResult::Performed(
         json!({"metadata": {"resourceVersion": "77"}}),
     ));
-    let status = plan_status(&observed, &plan, &outcome, NOW);
+    let status = plan_status(&observed, &plan, &outcome, NOW).steps;
     let Intent::Patch { precondition, .. } = &status[0].intent else {
         panic!("expected a status patch")
     };
@@ -453,7 +453,7 @@ fn rejected_template_is_neither_polled_nor_announced_again() {
             message: message.into(),
             retry_after: None,
         }));
-        let written = plan_status(&observed, &first, executor.outcome(), NOW);
+        let written = plan_status(&observed, &first, executor.outcome(), NOW).steps;
         let mut stored = json!({});
         json_patch::merge(&mut stored, &written[0].body()["status"]);
         let status = &mut Arc::make_mut(&mut observed.ds).status;

@@ -154,8 +154,8 @@ fn no_slice_begins_during_a_surge_eviction_unless_nothing_serves() {
             if let (Some(seconds), "decode") = (decodes_unready_for, child.role()) {
                 let pod = leader("x", 0).created_at(at(-900));
                 let mut group = labeled_group("x", 0, &[""]);
-                group.leader = pod.unready_since(at(-seconds)).build().into();
-                group.is_ready = false;
+                group.group.leader = pod.unready_since(at(-seconds)).build().into();
+                group.group.is_ready = false;
                 let observation = Ok(current_observation(2, vec![group]));
                 observed
                     .observations
@@ -196,7 +196,7 @@ fn missed_deadline_keeps_the_old_groups_until_the_new_ones_are_ready() {
         ));
         for (name, observation) in &mut observed.observations {
             for group in &mut observation.as_mut().unwrap().groups {
-                group.is_ready = is_ready || name.contains("-old-");
+                group.group.is_ready = is_ready || name.contains("-old-");
             }
         }
         let written = plan_status(
@@ -204,7 +204,8 @@ fn missed_deadline_keeps_the_old_groups_until_the_new_ones_are_ready() {
             &plan(&observed, at(0)),
             &Outcome::default(),
             at(0),
-        );
+        )
+        .steps;
         let progress = written[0].body()["status"]["rolloutProgress"].clone();
         let mut stored = json!({});
         json_patch::merge(&mut stored, &progress);
@@ -236,7 +237,8 @@ fn missed_deadline_outlasts_a_scale_down_to_0() {
         &plan(&observed, at(60)),
         &Outcome::default(),
         at(60),
-    );
+    )
+    .steps;
     let status = written[0].body()["status"].clone();
     assert_eq!(
         status["rolloutProgress"]["lastProgressTime"],

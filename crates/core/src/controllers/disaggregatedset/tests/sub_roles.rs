@@ -112,7 +112,7 @@ fn terminating_group_is_neither_labeled_nor_awaited() {
             .get_mut(&name)
             .expect("an observation");
         let group = &mut observation.as_mut().expect("readable groups").groups[1];
-        let leader = Arc::make_mut(&mut group.leader);
+        let leader = Arc::make_mut(&mut group.group.leader);
         leader.meta.deletion_timestamp = is_terminating.then_some(NOW);
         let plan = planned(&observed);
         let status = status_steps(&observed);
@@ -327,7 +327,7 @@ fn status_counts_the_groups_of_each_sub_role() {
     let child = current(&ds, 4, count_annotations(r#"{"x":3,"y":1}"#));
     let mut observed = with_groups(ds, child, &["x", "x", "x", "y"]);
     for observation in observed.observations.values_mut().flatten() {
-        observation.groups[0].is_ready = false;
+        observation.groups[0].group.is_ready = false;
     }
     let status = status_steps(&observed);
     let sub_roles = &status[0].body()["status"]["roleStatuses"][0]["subRoleStatuses"];

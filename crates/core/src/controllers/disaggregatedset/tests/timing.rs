@@ -11,6 +11,7 @@ use super::reconcile::{HASH, Ready, planned, rolling};
 use crate::controllers::disaggregatedset::readiness::ChildGroup;
 use crate::controllers::disaggregatedset::timing::awaits_min_ready;
 use crate::controllers::disaggregatedset::{DsSnapshot, plan, plan_status};
+use crate::model::Timers;
 use crate::model::{Ds, Phase, Placement};
 use crate::plan::outcome::Outcome;
 use crate::plan::{Reason, Step};
@@ -58,7 +59,7 @@ fn reporting(ds: &Ds, counts: [Reported; 2]) -> DsSnapshot {
 fn reconcile(ds: &mut Ds, counts: [Reported; 2], second: i64) -> Vec<&'static str> {
     let (observed, now) = (reporting(ds, counts), at(second));
     let mut events = Vec::new();
-    for step in plan_status(&observed, &plan(&observed, now), &Outcome::default(), now) {
+    for step in plan_status(&observed, &plan(&observed, now), &Outcome::default(), now).steps {
         let mut status = json!(ds.status);
         json_patch::merge(&mut status, &step.body()["status"]);
         ds.status = serde_json::from_value(status).unwrap();
@@ -83,7 +84,7 @@ fn retirement_waits_for_min_ready_seconds() {
         let mut observed = rolling(&ds, [Ready { old: 0, new: 1 }, Ready { old: 1, new: 1 }]);
         for observation in observed.observations.values_mut().flatten() {
             for group in &mut observation.groups {
-                let pod = Arc::make_mut(&mut group.leader);
+                let pod = Arc::make_mut(&mut group.group.leader);
                 (pod.phase, pod.ready, pod.ready_transition) = (Phase::Running, true, Some(at(0)));
             }
         }
@@ -116,7 +117,7 @@ fn retirement_exceeds_max_unavailable_once_pods_are_unschedulable_for_a_minute()
             observation.unschedulable_since = Some(at(0));
             observation.demand = CapacityDemand::for_pool(pool.clone());
             for group in &mut observation.groups {
-                group.is_ready = false;
+                group.group.is_ready = false;
             }
         } else {
             super::deletions::move_to(observation, "in-pool");
@@ -143,8 +144,8 @@ fn with_queued_prefill(decode: Value) -> DsSnapshot {
     let ds = nginx(json!({}), decode);
     let mut observed = rolling(&ds, [Ready { old: 1, new: 1 }, Ready { old: 1, new: 1 }]);
     let group = prefill_group(&mut observed, true);
-    (group.is_ready, group.placement) = (false, Placement::Queued);
-    group.leader = crate::testing::pod("new").created_at(at(0)).shared();
+    (group.group.is_ready, group.placement) = (false, Placement::Queued);
+    group.group.leader = crate::testing::pod("new").created_at(at(0)).shared();
     observed
 }
 
@@ -171,14 +172,14 @@ fn group_that_another_role_needs_stays_until_it_has_been_unready_for_a_minute() 
     let limits = json!({"rollingUpdateConfiguration": {"maxSurge": 1, "maxUnavailable": 0}});
     let mut observed = with_queued_prefill(json!({"replicas": 1, "rolloutStrategy": limits}));
     assert!(!retires_at(&observed, 600));
-    let written = plan_status(&observed, &planned(&observed), &Outcome::default(), at(600));
+    let written = plan_status(&observed, &planned(&observed), &Outcome::default(), at(600)).steps;
     let status = written.last().unwrap().body().to_string();
     assert!(status.contains("maxUnavailable of decode to 1"), "{status}");
 
     let unready = json!({"type": "Ready", "status": "False", "lastTransitionTime": at(600)});
     let leader = crate::testing::pod("old").created_at(at(0));
     let group = prefill_group(&mut observed, false);
-    (group.is_ready, group.leader) = (false, leader.condition(unready).shared());
+    (group.group.is_ready, group.group.leader) = (false, leader.condition(unready).shared());
     assert!(!retires_at(&observed, 659));
     assert!(retires_at(&observed, 660));
 }
@@ -201,7 +202,7 @@ fn capacity_is_freed_although_a_role_on_other_nodes_waits_for_the_unscheduled_on
                 *child = patched(child, json!({"metadata": {"annotations": annotations}}));
             } else if child.role() == "prefill" {
                 for group in &mut observation.groups {
-                    group.is_ready = false;
+                    group.group.is_ready = false;
                 }
             } else {
                 let template = json!({"workerTemplate": {"spec": {"nodeSelector": decode_nodes}}});
@@ -209,7 +210,7 @@ fn capacity_is_freed_although_a_role_on_other_nodes_waits_for_the_unscheduled_on
                 observation.unschedulable_since = Some(at(0));
                 observation.is_unscheduled_role = ready_decode_groups == 0;
                 for group in observation.groups.iter_mut().skip(ready_decode_groups) {
-                    (group.is_ready, group.placement) = (false, Placement::Unschedulable);
+                    (group.group.is_ready, group.placement) = (false, Placement::Unschedulable);
                 }
             }
             observation.pool = crate::policies::capacity::Pool::of(&child.lws, &Default::default());
@@ -228,10 +229,10 @@ fn status_names_the_new_groups_that_old_ones_wait_for() {
     let mut observed = rolling(&ds, [Ready { old: 1, new: 0 }, Ready { old: 1, new: 1 }]);
     for (name, observation) in &mut observed.observations {
         for group in &mut observation.as_mut().unwrap().groups {
-            group.is_ready = !name.contains(HASH);
+            group.group.is_ready = !name.contains(HASH);
         }
     }
-    let written = plan_status(&observed, &planned(&observed), &Outcome::default(), at(0));
+    let written = plan_status(&observed, &planned(&observed), &Outcome::default(), at(0)).steps;
     let is_named = |step: &Step| step.body().to_string().contains("; not ready: x-0");
     assert!(written.iter().any(is_named), "{written:?}");
 }
@@ -242,10 +243,10 @@ fn status_names_an_old_group_that_is_not_ready() {
     let mut observed = rolling(&ds, [Ready { old: 1, new: 1 }, Ready { old: 1, new: 1 }]);
     for (name, observation) in &mut observed.observations {
         for group in &mut observation.as_mut().unwrap().groups {
-            group.is_ready = name.contains(HASH);
+            group.group.is_ready = name.contains(HASH);
         }
     }
-    let written = plan_status(&observed, &planned(&observed), &Outcome::default(), at(0));
+    let written = plan_status(&observed, &planned(&observed), &Outcome::default(), at(0)).steps;
     let is_named = |step: &Step| step.body().to_string().contains("; not ready: x-0");
     assert!(written.iter().any(is_named), "{written:?}");
 }
@@ -290,9 +291,9 @@ fn crash_loop_exceeds_the_deadline_until_groups_are_available() {
         assert!(has_condition(&ds, "Progressing") && !has_condition(&ds, "Available"));
     }
     let not_yet_available = [with_ready(1), with_ready(2).available(0)];
-    let requeue = plan(&reporting(&ds, not_yet_available), at(45))
-        .plan
-        .requeue_after;
+    let (observed, now) = (reporting(&ds, not_yet_available), at(45));
+    let requeue =
+        plan_status(&observed, &plan(&observed, now), &Outcome::default(), now).requeue_after;
     assert_eq!(requeue, Some(Duration::from_secs(15)));
     assert_eq!(
         reconcile(&mut ds, not_yet_available, 60),
@@ -347,9 +348,9 @@ fn only_ready_groups_of_the_target_wait_for_min_ready_seconds() {
     ] {
         let child = built_child(&ds, 0, revision, "decode");
         let mut group = labeled_group("x", 0, &[""]);
-        group.is_ready = is_ready;
+        group.group.is_ready = is_ready;
         assert_eq!(
-            awaits_min_ready(&observed, &child, &group, at(0)),
+            awaits_min_ready(&observed, &child, &group, &Timers::new(at(0))),
             expected,
             "{revision} {is_ready}"
         );

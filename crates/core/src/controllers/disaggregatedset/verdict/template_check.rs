@@ -42,7 +42,10 @@ impl DsTemplateCheck {
     pub(super) fn recorded(snapshot: &DsSnapshot) -> Option<Self> {
         let (ds, revision) = (&snapshot.ds, snapshot.target.revision.as_str());
         let failure = ds.status.dry_run_failure.as_ref();
-        match template_check::recorded(&ds.meta, &ds.status.conditions, failure, revision) {
+        let status = &ds.status;
+        let rejection =
+            template_check::recorded(status.record.phase, failure, revision, &status.conditions);
+        match rejection.filter(|_| status.observed_generation == ds.meta.generation) {
             None if failure.is_none_or(|it| it.revision != revision) => None,
             Some(rejection) if rejection.is_permanent => Some(Self::Invalid(rejection)),
             rejection => Some(Self::Retried { rejection }),

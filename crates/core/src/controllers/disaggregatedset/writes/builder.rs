@@ -1,7 +1,6 @@
 //! Collects the writes of a reconcile, and protects them against a stale cache.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use serde_json::Value;
 
@@ -61,14 +60,10 @@ impl<'a> DsWrites<'a> {
 
     /// Builds the plan. If a stale cache could make its writes harmful, the plan starts by
     /// verifying that the cached objects are current.
-    pub fn into_checked_plan(self, scalers: &Scalers, requeue_after: Option<Duration>) -> Plan {
+    pub fn into_checked_plan(self, scalers: &Scalers) -> Plan {
         let mut steps = self.staleness_checks(scalers);
         steps.extend(self.plan.steps);
-        Plan {
-            steps,
-            requeue_after,
-            ..self.plan
-        }
+        Plan { steps, ..self.plan }
     }
 
     /// Builds the plan of a reconcile that only adopts objects. It writes no status, because the

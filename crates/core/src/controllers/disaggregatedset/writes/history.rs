@@ -12,7 +12,6 @@ use crate::plan::batch::BATCH_SIZE;
 use crate::plan::ownership::{adopt, check_owner, controller_reference};
 use crate::plan::{OnError, Purpose, Reason, Step};
 use crate::resources::ds_revision::{self, DsRevision};
-use crate::status::conditions::{AVAILABLE, find_true};
 use crate::status::history::{delete, obsolete, promote};
 
 impl<'a> DsWrites<'a> {
@@ -75,8 +74,8 @@ impl<'a> DsWrites<'a> {
         // Prune nothing until the rollout has completed, because an undo may need the last good
         // revision.
         // Test: `keeps_all_revisions_until_a_rollout_completes`.
-        let is_complete = find_true(&ds.status.conditions, AVAILABLE)
-            .is_some_and(|available| available.observed_generation == Some(ds.meta.generation));
+        let is_complete =
+            ds.status.record.available && ds.status.observed_generation == ds.meta.generation;
         if !is_complete {
             return Vec::new();
         }

@@ -6,7 +6,8 @@ use lws_api::leaderworkerset::SubdomainPolicy;
 use serde_json::Value;
 
 use super::obstacle::{Obstacle, check_child_name};
-use crate::controllers::group::context::{GroupContext, Timers};
+use crate::controllers::group::context::GroupContext;
+use crate::model::Timers;
 use crate::model::{Kind, Service, Target};
 use crate::plan::events::{Action, Event};
 use crate::plan::ownership::{Ownership, classify};
@@ -26,7 +27,7 @@ pub(super) enum ServiceWrite<'a> {
 /// yet, so that the workers wait.
 pub(super) fn assess<'a>(
     group: &GroupContext<'a>,
-    timers: &mut Timers,
+    timers: &Timers,
 ) -> Result<Option<ServiceWrite<'a>>, Obstacle> {
     match group.spec.subdomain_policy() {
         SubdomainPolicy::Shared => return Ok(None),

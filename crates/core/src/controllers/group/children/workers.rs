@@ -6,14 +6,14 @@ use jiff::Timestamp;
 use lws_api::names::annotation;
 
 use super::obstacle::{Obstacle, check_child_name};
-use crate::controllers::group::context::{GroupContext, Timers};
+use crate::controllers::group::context::GroupContext;
+use crate::model::Timers;
 use crate::model::{GroupView, Kind, ObjectKey, Pod, StatefulSet, Target, state};
 use crate::plan::events::{Action, Event};
 use crate::plan::ownership::{Ownership, classify};
 use crate::plan::{Intent, OnAlreadyExists, PlanError, Reason, Step};
 use crate::resources::affinity::leader_topology;
 use crate::resources::worker_sts::{WorkerSts, worker_sts, worker_sts_name};
-use crate::status::conditions::has_been_available;
 
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The maximum delay before a repeatedly deleted worker StatefulSet is recreated.
@@ -59,7 +59,7 @@ pub(super) fn check_not_a_worker(group: &GroupContext<'_>) -> Result<(), Obstacl
 
 /// Decides whether to create the worker StatefulSet. Call this once the Service and PodGroups are
 /// ready.
-pub(super) fn assess(group: &GroupContext<'_>, timers: &mut Timers) -> Result<Workers, Obstacle> {
+pub(super) fn assess(group: &GroupContext<'_>, timers: &Timers) -> Result<Workers, Obstacle> {
     if group.size() == 1 {
         return Ok(Workers::Unchanged);
     }
@@ -173,7 +173,7 @@ fn recreate_delay(group: &GroupContext<'_>, now: Timestamp) -> Option<Duration> 
 fn assess_existing(
     group: &GroupContext<'_>,
     sts: &StatefulSet,
-    timers: &mut Timers,
+    timers: &Timers,
 ) -> Result<Workers, Obstacle> {
     match classify(&sts.meta, &group.controller()) {
         Ownership::Owned if waits_in_another_gang(group, sts) => Ok(Workers::InAnotherGang),
@@ -240,7 +240,7 @@ pub(super) fn create(group: &GroupContext<'_>, domain: Option<&TopologyDomain>) 
 /// Builds the event that reports the creation of a worker StatefulSet. Returns `None` during the
 /// set's first start, because an event for every group would only be noise.
 fn created(group: &GroupContext<'_>) -> Option<Event> {
-    if !has_been_available(&group.lws.status.conditions) {
+    if !group.lws.status.record.has_been_available() {
         return None;
     }
     let note = format!(

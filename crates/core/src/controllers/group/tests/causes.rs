@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::fixture::{restarted, running_group, time};
 use crate::model::Kind;
-use crate::plan::{PodFailureCause, PodFailureKind};
+use crate::plan::{FailureKind, PodFailureCause};
 
 /// Fails worker `x-0-1` with this status, and returns the cause as event text and as data.
 fn cause(status: Value, deleted: bool) -> (String, PodFailureCause) {
@@ -102,7 +102,7 @@ fn cause_has_structured_log_fields() {
     let (_, cause) = cause(json!({"containerStatuses": [restarted("c", 1)]}), false);
     assert_eq!(
         (&*cause.pod, &*cause.node, cause.reason(), &cause.kind),
-        ("x-0-1", "n", "OOMKilled", &PodFailureKind::Restarted)
+        ("x-0-1", "n", "OOMKilled", &FailureKind::Restarted)
     );
     let container = cause.container.unwrap();
     assert_eq!(

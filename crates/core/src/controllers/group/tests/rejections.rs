@@ -230,7 +230,7 @@ fn rejected_leader_without_a_replacement_is_forgotten() {
     assert_waits(&fixture.reconcile("x-0"), 60);
     fixture.now_seconds = 60;
     fixture.reconcile("x-0");
-    assert_eq!(fixture.cache.group(&key("x-0")), None);
+    assert_eq!(fixture.cache.cached_group(&key("x-0")), None);
 }
 
 #[test]

@@ -1,12 +1,12 @@
 //! Keeps a scale-up or failed groups from blocking a rollout with `groupIdentity: Hash`.
 
-use jiff::Timestamp;
 use lws_api::names::label;
 
 use crate::controllers::leaderworkerset::leader_workload::LeaderWorkload;
 use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::leaderworkerset::template::revisions::CurrentRevision;
+use crate::model::Timers;
 use crate::model::numbers::count;
 use crate::model::{Deployment, Pod};
 
@@ -79,7 +79,7 @@ pub(super) fn lowered_floor(
     revision: &CurrentRevision,
     floor: u32,
     not_yet_available: usize,
-    now: Timestamp,
+    timers: &Timers,
 ) -> u32 {
     let key = &revision.key;
     let is_rollback = snapshot.rollback(key).is_rollback;
@@ -96,7 +96,7 @@ pub(super) fn lowered_floor(
     if is_rollback && available > 0 && !ready.clone().any(|leader| is_old(leader, key)) {
         return floor.min(available);
     }
-    let reclaimable = count(snapshot.reclaimable(key, now).iter());
+    let reclaimable = count(snapshot.reclaimable(key, timers).iter());
     if reclaimable == 0 {
         return floor;
     }

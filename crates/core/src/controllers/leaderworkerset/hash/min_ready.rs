@@ -11,6 +11,7 @@ use jiff::Timestamp;
 
 use crate::controllers::hash_leaders::{LeaderState, in_revision};
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
+use crate::model::Timers;
 use crate::model::availability::available_at;
 use crate::model::{GroupView, Pod};
 use crate::resources::group_size;
@@ -54,12 +55,12 @@ pub(super) fn seconds(snapshot: &LwsSnapshot, not_yet_available: &[&Pod], now: T
 pub(super) fn not_yet_available<'a>(
     snapshot: &'a LwsSnapshot,
     revision_key: &str,
-    now: Timestamp,
+    timers: &Timers,
 ) -> Vec<&'a Pod> {
     in_revision(&snapshot.leaders, revision_key)
         .filter(|leader| LeaderState::from_pod(leader).is_live())
         .filter(|leader| GroupView::of_leader(leader).is_ready_in_deployment())
-        .filter(|leader| snapshot.availability.is_waiting(leader, now))
+        .filter(|leader| snapshot.availability.is_waiting(leader, timers))
         .map(Arc::as_ref)
         .collect()
 }

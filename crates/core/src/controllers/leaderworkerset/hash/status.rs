@@ -3,7 +3,6 @@
 //! A readiness gate keeps each leader unready until its workers are ready, so the Deployment's
 //! replica counts describe groups, not leader pods.
 
-use jiff::Timestamp;
 use lws_api::names::label;
 
 use crate::controllers::hash_leaders::{LeaderState, in_revision};
@@ -13,9 +12,9 @@ use crate::controllers::leaderworkerset::status::summary::{
     NOT_UPDATING, PROGRESSING, StatusSummary, UPDATING,
 };
 use crate::controllers::leaderworkerset::stop::progress_target;
+use crate::model::Timers;
 use crate::model::numbers::{count, unsigned};
 use crate::model::{Deployment, DeploymentStatus, GroupView, Pod};
-use crate::status::conditions::find_true;
 use crate::status::progress::ObservedRollout;
 
 /// The Hash-specific input of the status.
@@ -34,7 +33,7 @@ pub(crate) fn summarize(
     group_input: &HashStatusInput,
     revision_key: &str,
     written: Option<Deployment>,
-    now: Timestamp,
+    timers: &Timers,
 ) -> StatusSummary {
     let deployment = match &written {
         None if group_input.owns_deployment => snapshot.deployment.as_deref(),
@@ -45,7 +44,7 @@ pub(crate) fn summarize(
     progress.is_current &=
         deployment.is_some_and(|found| found.meta.label(label::REVISION) == revision_key);
     let counts = progress.counts;
-    let available = available(snapshot, counts.ready, now);
+    let available = available(snapshot, counts.ready, timers);
     progress.awaits_min_ready = available < counts.ready;
     // The Deployment's `updatedReplicas` may refer to an old template. So cap it at the number of
     // leaders that do not have an old revision.
@@ -70,12 +69,12 @@ pub(crate) fn summarize(
 }
 
 /// Counts how many of the Deployment's `ready` groups have been ready for `minReadySeconds`.
-fn available(snapshot: &LwsSnapshot, ready: i32, now: Timestamp) -> i32 {
+fn available(snapshot: &LwsSnapshot, ready: i32, timers: &Timers) -> i32 {
     if snapshot.lws.spec.min_ready_seconds() == 0 {
         return ready;
     }
     let leaders = snapshot.ready_leaders();
-    let available = leaders.filter(|leader| !snapshot.availability.is_waiting(leader, now));
+    let available = leaders.filter(|leader| !snapshot.availability.is_waiting(leader, timers));
     ready.min(i32::try_from(available.count()).unwrap_or(i32::MAX))
 }
 
@@ -84,7 +83,7 @@ pub(crate) fn observed_rollout(
     snapshot: &LwsSnapshot,
     summary: &StatusSummary,
     revision_key: &str,
-    now: Timestamp,
+    timers: &Timers,
 ) -> ObservedRollout {
     let (new, old): (Vec<_>, Vec<_>) = snapshot
         .leaders
@@ -96,7 +95,7 @@ pub(crate) fn observed_rollout(
         .filter(|leader| GroupView::of_leader(leader).is_ready_in_deployment());
     let available = ready
         .clone()
-        .filter(|leader| !snapshot.availability.is_waiting(leader, now));
+        .filter(|leader| !snapshot.availability.is_waiting(leader, timers));
     // After `kubectl rollout restart` of the Deployment, leaders are outdated although they have
     // the current revision. Only the Deployment's status shows how many.
     let old = count(old.iter());
@@ -148,7 +147,7 @@ impl DeploymentProgress {
             // The Deployment's `observedGeneration` lags, as it does even after an annotation
             // change. Trust its replica counts only if the set is already `Available` and still has
             // all its leaders.
-            has_all_leaders && find_true(&snapshot.lws.status.conditions, AVAILABLE.kind).is_some()
+            has_all_leaders && snapshot.lws.status.record.available
         };
         Self {
             desired: desired.into(),

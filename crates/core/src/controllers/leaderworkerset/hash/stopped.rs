@@ -19,7 +19,6 @@
 //!
 //! Leaders that exist only between two of these writes keep their scheduling gate.
 
-use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use lws_api::names::label;
 use serde::Deserialize;
@@ -32,6 +31,7 @@ use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::leaderworkerset::stop::NewGroups;
 use crate::controllers::leaderworkerset::stop::cause::StopCause;
+use crate::model::Timers;
 use crate::model::numbers::{count, unsigned};
 use crate::model::{Deployment, IntOrPercent, Pod, ReplicaSet, Round, state};
 use crate::plan::metadata_patch::MetadataPatch;
@@ -47,13 +47,13 @@ pub(super) struct HashStop<'a> {
 
 impl<'a> HashStop<'a> {
     /// Returns why the rollout is stopped, or `None` if it is not, or if there is no rollout.
-    pub fn cause(context: &LwsContext<'_>, now: Timestamp) -> Option<StopCause> {
+    pub fn cause(context: &LwsContext<'_>, timers: &Timers) -> Option<StopCause> {
         // Without old groups, pausing the Deployment would protect nothing, so leave it running.
         // Test: `deployment_is_paused_only_while_it_has_old_groups`.
         if context.workload.owned().is_none() || !has_old_replicas(context) {
             return None;
         }
-        StopCause::assess(context, new_groups(context, now), now)
+        StopCause::assess(context, new_groups(context, timers), timers)
     }
 
     /// Decides how to scale the Deployment of a stopped rollout. The `eviction_surge` groups that
@@ -160,7 +160,7 @@ fn active(snapshot: &LwsSnapshot) -> Vec<&ReplicaSet> {
     active
 }
 
-fn new_groups(context: &LwsContext<'_>, now: Timestamp) -> NewGroups {
+fn new_groups(context: &LwsContext<'_>, timers: &Timers) -> NewGroups {
     let (snapshot, key) = (context.snapshot, &context.revision.key);
     let requested = active(snapshot)
         .into_iter()
@@ -168,7 +168,8 @@ fn new_groups(context: &LwsContext<'_>, now: Timestamp) -> NewGroups {
         .map(|replica_set| unsigned(replica_set.replicas))
         .fold(0, u32::saturating_add);
     let available = snapshot.ready_leaders().filter(|leader| {
-        leader.meta.label(label::REVISION) == key && !snapshot.availability.is_waiting(leader, now)
+        leader.meta.label(label::REVISION) == key
+            && !snapshot.availability.is_waiting(leader, timers)
     });
     NewGroups {
         // A paused Deployment can scale one ReplicaSet above `spec.replicas`. The extra leaders

@@ -18,11 +18,12 @@ use crate::controllers::leaderworkerset::leader_workload::verdict::{
 use crate::controllers::leaderworkerset::leader_workload::{record_baseline, record_replacements};
 use crate::controllers::leaderworkerset::start::Starts;
 use crate::controllers::leaderworkerset::template::stored_template::TemplateWrite;
+use crate::model::Timers;
 use crate::model::numbers::{count, unsigned};
 use crate::model::state::reclaims;
 use crate::model::{Pod, PodGroupRef};
 use crate::plan::events::{Action, Event};
-use crate::policies::disruption::surge_evictions::{Replacements, RolloutPhase};
+use crate::policies::disruption::surge_evictions::{Replacements, RolloutRestriction};
 use crate::resources::leader_deployment::{self, DeploymentParameters, leader_deployment};
 
 /// The decisions that pace and scale the leader Deployment in one reconcile.
@@ -40,32 +41,33 @@ pub(crate) struct HashRollout<'a> {
 
 impl<'a> HashRollout<'a> {
     /// Determines how many groups must stay available.
-    pub fn decide(context: &LwsContext<'a>, now: Timestamp) -> Self {
+    pub fn decide(context: &LwsContext<'a>, timers: &Timers) -> Self {
         let (snapshot, limits, revision) = (context.snapshot, context.limits, &context.revision);
         let running = baseline(snapshot, limits, revision);
         let baseline = running.or(context.pending_baseline());
-        let not_yet_available = min_ready::not_yet_available(snapshot, &revision.key, now);
+        let not_yet_available = min_ready::not_yet_available(snapshot, &revision.key, timers);
         let floor = lowered_floor(
             snapshot,
             revision,
             limits.floor(baseline),
             not_yet_available.len(),
-            now,
+            timers,
         );
-        let cause = HashStop::cause(context, now);
+        let cause = HashStop::cause(context, timers);
         // A rejected template records a baseline too, although no rollout begins.
         let is_rolling = revision.template_changed
             || has_old_replicas(context)
             || (running.is_some() && !context.reports_rejection());
         let (replacements, eviction_surge) = match cause {
             None if is_rolling => (
-                eviction_surge::replacements(context, RolloutPhase::Active, 0, now),
+                eviction_surge::replacements(context, RolloutRestriction::Active, 0, timers),
                 HashEvictionSurge::default(),
             ),
-            Some(_) if has_several_revisions(snapshot) => beside_two_revisions(context, now),
+            Some(_) if has_several_revisions(snapshot) => beside_two_revisions(context, timers),
             Some(_) | None => {
-                let next = eviction_surge::replacements(context, RolloutPhase::AtRest, 0, now);
-                let surge = for_hash(&snapshot.surge_evictions, next.surge_groups, now);
+                let next =
+                    eviction_surge::replacements(context, RolloutRestriction::AtRest, 0, timers);
+                let surge = for_hash(&snapshot.surge_evictions, next.surge_groups, timers);
                 (next, surge)
             }
         };
@@ -81,8 +83,8 @@ impl<'a> HashRollout<'a> {
     }
 
     /// Returns the next `status.unreplacedGroups`: the terminating groups that get no replacement.
-    pub fn unreplaced_groups(&self, context: &LwsContext<'_>, now: Timestamp) -> Vec<String> {
-        let mut input = self.replacement_input(context, now);
+    pub fn unreplaced_groups(&self, context: &LwsContext<'_>, timers: &Timers) -> Vec<String> {
+        let mut input = self.replacement_input(context, timers);
         // After a scale-up or a template change, a terminating group may get a replacement after
         // all. So discard the stored list of groups without a replacement.
         // Test: `unreplaced_groups_are_forgotten_after_a_scale_up_or_a_new_template`.
@@ -110,9 +112,9 @@ impl<'a> HashRollout<'a> {
     }
 
     /// Decides for each leader with a scheduling gate whether it may start, in order of priority.
-    pub fn start_decisions<'s>(&self, context: &LwsContext<'s>, now: Timestamp) -> Starts<'s> {
+    pub fn start_decisions<'s>(&self, context: &LwsContext<'s>, timers: &Timers) -> Starts<'s> {
         let is_shrinking = |leader: &Pod| self.stop.as_ref().is_some_and(|it| it.defers(leader));
-        start_decisions(&self.replacement_input(context, now), is_shrinking)
+        start_decisions(&self.replacement_input(context, timers), is_shrinking)
     }
 
     /// Returns the Deployment settings that control scaling and the pace of the rollout.
@@ -152,11 +154,12 @@ impl<'a> HashRollout<'a> {
         context: &LwsContext<'a>,
         pod_group: Option<&PodGroupRef>,
         retry: Option<&CreateRetry<'_>>,
-        now: Timestamp,
+        timers: &Timers,
     ) -> WorkloadVerdict<'a> {
         let leaders = context.leader_template(pod_group);
-        let template = TemplateWrite::decide(context, &leader_deployment::template(&leaders), now);
-        let mut desired = leader_deployment(&leaders, self.parameters(context, now));
+        let template =
+            TemplateWrite::decide(context, &leader_deployment::template(&leaders), timers);
+        let mut desired = leader_deployment(&leaders, self.parameters(context, timers.now));
         record_baseline(&mut desired, self.baseline);
         let entries = &self.replacements.entries;
         record_replacements(&mut desired, entries, self.eviction_surge.replicas);
@@ -181,7 +184,7 @@ impl<'a> HashRollout<'a> {
             on_update: Vec::from_iter(self.update_event(context)),
             unneeded_surge_groups: self.eviction_surge.unneeded.clone(),
             workarounds: Vec::from_iter(self.stop.as_ref().and_then(HashStop::shrink)),
-            ..assess_workload(context, desired, template, now)
+            ..assess_workload(context, desired, template, timers)
         }
     }
 
@@ -204,7 +207,7 @@ impl<'a> HashRollout<'a> {
     fn replacement_input<'s>(
         &self,
         context: &LwsContext<'s>,
-        now: Timestamp,
+        timers: &Timers,
     ) -> ReplacementInput<'s> {
         let deployment = context.workload.owned();
         let groups = |number: u32| usize::try_from(number).unwrap_or(usize::MAX);
@@ -228,13 +231,13 @@ impl<'a> HashRollout<'a> {
         let with_eviction_surge = without_eviction_surge.saturating_add(eviction_surge.replicas);
         ReplacementInput {
             pods: &context.snapshot.pods,
-            stuck: context.snapshot.stuck_pods.at(now),
+            stuck: context.snapshot.stuck_pods.at(timers),
             revision: deployment.map_or("", |found| found.meta.label(label::REVISION)),
             replicas: groups(limits.desired_replicas.saturating_add(eviction_surge.slots)),
             max_groups: groups(limits.max_replicas().max(with_eviction_surge)),
             min_ready,
             policy: context.lws.spec.group_replacement_policy(),
-            reclaimed: reclaims::in_round(context.lws, now)
+            reclaimed: reclaims::in_round(context.lws, timers.now)
                 .map(|it| (it.group.as_str(), it.revision.as_str()))
                 .collect(),
             unreplaced: &context.lws.status.unreplaced_groups,
@@ -246,10 +249,10 @@ impl<'a> HashRollout<'a> {
 // Test: `drain_of_the_old_group_of_a_paused_rollout`.
 fn beside_two_revisions<'a>(
     context: &LwsContext<'a>,
-    now: Timestamp,
+    timers: &Timers,
 ) -> (Replacements, HashEvictionSurge<'a>) {
     let (set, max_surge) = (&context.snapshot.surge_evictions, context.limits.max_surge);
-    let next = eviction_surge::replacements(context, RolloutPhase::AtRest, max_surge, now);
+    let next = eviction_surge::replacements(context, RolloutRestriction::AtRest, max_surge, timers);
     // Use the surge groups of the rollout before adding any.
     let live = set
         .groups
@@ -263,5 +266,5 @@ fn beside_two_revisions<'a>(
     if would_lose_serving_group(context) {
         slots = slots.max(set.eviction_surge);
     }
-    (next, for_hash(set, slots, now))
+    (next, for_hash(set, slots, timers))
 }

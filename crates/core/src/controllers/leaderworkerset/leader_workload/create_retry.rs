@@ -10,15 +10,15 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
+use lws_api::record::WriteFailure;
 use serde_json::Value;
 
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::model::state::{self, Annotation};
-use crate::model::{CLAIM_MISSING, Kind, Meta, Pod, StatefulSet, Target};
+use crate::model::{Kind, Meta, Pod, StatefulSet, Target};
 use crate::plan::batch::BATCH_SIZE;
 use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::{Intent, OnError, Plan, Precondition, Reason, Step};
-use crate::status::conditions::{FAILED_CREATE, REPLICA_FAILURE, find_true};
 
 /// Seconds between retries during a rollout or while a quota is exceeded. The interval is short,
 /// because any pod that exits can free quota.
@@ -49,11 +49,13 @@ pub(crate) struct CreateRetry<'a> {
 
 impl<'a> CreateRetry<'a> {
     /// Decides which objects must retry a rejected creation. Returns `None` unless a pod or
-    /// ResourceClaim is missing and the `ReplicaFailure` condition reports a rejection.
+    /// ResourceClaim is missing and the status records a rejection.
     pub fn decide(snapshot: &'a LwsSnapshot, now: Timestamp) -> Option<Self> {
         let (lws, shortfall) = (&*snapshot.lws, &snapshot.shortfall);
-        let failure = find_true(&lws.status.conditions, REPLICA_FAILURE);
-        if failure.is_none_or(|it| it.reason != FAILED_CREATE && it.reason != CLAIM_MISSING) {
+        if matches!(
+            lws.status.record.write_failure,
+            None | Some(WriteFailure::Other)
+        ) {
             return None;
         }
         let groups = shortfall.incomplete_groups.iter();

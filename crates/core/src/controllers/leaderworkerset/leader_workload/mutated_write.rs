@@ -1,18 +1,16 @@
 //! Detects a write of the leader workload that succeeded but did not take effect, because a
 //! mutating webhook or policy stored another value.
 
-use std::time::Duration;
-
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
 use super::MutatedField;
 use crate::controllers::leaderworkerset::context::LwsContext;
-use crate::status::conditions::{AVAILABLE, find_true};
+use crate::model::Timers;
 
 /// Delay before repeating a write that a mutating webhook altered. Polling is needed, because no
 /// watch reports that the webhook was fixed.
-const RETRY_DELAY: Duration = Duration::from_secs(30);
+const RETRY_DELAY: SignedDuration = SignedDuration::from_secs(30);
 
 const REPLICAS: &str = "/spec/replicas";
 /// The update strategy of a StatefulSet.
@@ -72,28 +70,17 @@ pub(crate) fn last<'a>(context: &LwsContext<'a>) -> Option<&'a MutatedField> {
     context.snapshot.applied.as_ref()?.mutated_field.as_ref()
 }
 
-/// Returns the time until a write that admission altered is repeated, or `None` if no retry is
-/// needed.
-pub(crate) fn retry_delay(context: &LwsContext<'_>, now: Timestamp) -> Option<Duration> {
-    let mutated = last(context)?;
-    // An admission policy may override the update strategy permanently, so retries would never end.
-    // While the set is `Available`, retry only if `replicas` was overridden.
-    let is_available = find_true(&context.lws.status.conditions, AVAILABLE).is_some();
-    if is_available && mutated.field != REPLICAS {
-        return None;
-    }
-    let elapsed = Duration::try_from(now.duration_since(mutated.at)).unwrap_or_default();
-    Some(RETRY_DELAY.saturating_sub(elapsed))
-}
-
 /// Returns whether a write that admission altered must be repeated now.
-pub(crate) fn is_retry_due(context: &LwsContext<'_>, now: Timestamp) -> bool {
-    retry_delay(context, now) == Some(Duration::ZERO)
-}
-
-/// Returns the requeue delay for retrying a write that a mutating webhook or policy altered.
-pub(crate) fn requeue_delay(context: &LwsContext<'_>, now: Timestamp) -> Option<Duration> {
-    let delay = retry_delay(context, now)?;
-    // If the retry happens in this reconcile, admission may alter it too, so schedule another.
-    Some(if delay.is_zero() { RETRY_DELAY } else { delay })
+pub(crate) fn is_retry_due(context: &LwsContext<'_>, timers: &Timers) -> bool {
+    let Some(mutated) = last(context) else {
+        return false;
+    };
+    // An admission policy may override the update strategy permanently, so retries would never end.
+    // While the set is available, retry only if `replicas` was overridden.
+    if context.lws.status.record.available && mutated.field != REPLICAS {
+        return false;
+    }
+    // Admission may alter the retry too, so there is always another one.
+    timers.requeue(RETRY_DELAY.unsigned_abs());
+    timers.has_expired(mutated.at, RETRY_DELAY)
 }

@@ -11,6 +11,7 @@ use crate::controllers::leaderworkerset::events;
 use crate::controllers::leaderworkerset::template::stored_template::{
     TemplateWrite, hash, stored_hash, template_of,
 };
+use crate::model::Timers;
 use crate::model::{Pod, ReplicaSet, StatefulSet};
 use crate::plan::events::Event;
 
@@ -85,7 +86,7 @@ pub(crate) fn assess_workload<'a>(
     context: &LwsContext<'a>,
     mut desired: Value,
     template: TemplateWrite,
-    now: Timestamp,
+    timers: &Timers,
 ) -> WorkloadVerdict<'a> {
     let (lws, kind) = (context.lws, context.kind);
     // A template with unsupported values must not be rolled out, so keep the stored one.
@@ -104,10 +105,11 @@ pub(crate) fn assess_workload<'a>(
         cause.record(&mut desired);
     }
     let desired_hash = hash(Some(&desired));
+    let is_retry_due = mutated_write::is_retry_due(context, timers);
     let change = match context.workload {
         WorkloadOwnership::Owned(workload)
             if workload.is_unchanged_since(context.snapshot.applied.as_ref(), desired_hash)
-                && !mutated_write::is_retry_due(context, now) =>
+                && !is_retry_due =>
         {
             WorkloadChange::Unchanged
         }

@@ -4,18 +4,17 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use jiff::Timestamp;
 use lws_api::names::label;
+use lws_api::record::WriteFailure;
 
 use super::rollout::{GroupState, GroupStates, StsState};
 use crate::controllers::leaderworkerset::leader_workload::LeaderWorkload;
 use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
+use crate::model::Timers;
 use crate::model::numbers::{count, unsigned};
 use crate::model::{Health, Pod, StatefulSet, Uid};
-use crate::plan::denial::WebhookFailure;
 use crate::policies::capacity::Shortage;
-use crate::status::conditions::{FAILED_CREATE, REPLICA_FAILURE, find_true};
 
 /// The state of a group that has a leader pod, relative to one revision and one point in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,11 +50,11 @@ pub(crate) fn groups(
     snapshot: &LwsSnapshot,
     revision_key: &str,
     is_waiting: impl Fn(&Pod) -> bool,
-    now: Timestamp,
+    timers: &Timers,
 ) -> Vec<OrdinalGroup> {
     let leader_sts = up_to_date_sts(snapshot, revision_key);
     let rolled_back = snapshot.rollback(revision_key).rolled_back;
-    let reclaimable = snapshot.reclaimable(revision_key, now).into_iter();
+    let reclaimable = snapshot.reclaimable(revision_key, timers).into_iter();
     let reclaimable: BTreeSet<&Uid> = reclaimable.map(|leader| &leader.meta.uid).collect();
     let group = |leader: &Arc<Pod>| {
         let index = leader.meta.group_index()?;
@@ -124,7 +123,7 @@ pub(crate) fn sts_state(
     sts: &StatefulSet,
     limits: RolloutLimits,
     revision_key: &str,
-    now: Timestamp,
+    timers: &Timers,
 ) -> StsState {
     let workload = LeaderWorkload::from(sts);
     let may_replace = !snapshot.lets_old_groups_restart(revision_key);
@@ -147,7 +146,7 @@ pub(crate) fn sts_state(
             && surge_lacks_capacity(snapshot, limits, revision_key)
             && !snapshot
                 .non_serving_groups
-                .may_all_recover(revision_key, now),
+                .may_all_recover(revision_key, timers),
         old_groups_cannot_serve: may_replace
             && snapshot
                 .non_serving_groups
@@ -190,14 +189,12 @@ fn surge_lacks_capacity(snapshot: &LwsSnapshot, limits: RolloutLimits, revision_
 /// no revision other than `revision_key` has ever been available.
 // Test: `only_a_lasting_rejection_moves_a_missing_leader_to_the_new_template`.
 fn rejects_old_leaders(snapshot: &LwsSnapshot, sts: &StatefulSet, revision_key: &str) -> bool {
-    let (lws, status) = (&snapshot.lws, &snapshot.lws.status);
-    let failure = find_true(&status.conditions, REPLICA_FAILURE);
-    let Some(failure) = failure.filter(|it| it.reason == FAILED_CREATE) else {
-        return false;
+    let may_pass = match snapshot.lws.status.record.write_failure {
+        Some(WriteFailure::CreateDenied) => snapshot.lws.exceeds_quota(),
+        Some(WriteFailure::WebhookUnreachable) => true,
+        None | Some(WriteFailure::ClaimMissing | WriteFailure::Other) => return false,
     };
-    let webhook = WebhookFailure::from_message(&failure.message);
-    let may_pass = lws.exceeds_quota() || matches!(webhook, Some(WebhookFailure::CallFailed(_)));
-    // The `ReplicaFailure` condition may be about a leader of the new template. So also require a
+    // The failure may be about a leader of the new template. So also require a
     // missing leader below the partition, where the old template is used.
     let partition = unsigned(effective_partition(sts).min(sts.replicas));
     let leaders = snapshot.leaders.iter();

@@ -1,14 +1,13 @@
 //! Combines the surge groups of an Ordinal rollout with those that replace evicted groups. Both
 //! kinds take the indexes above `spec.replicas`.
 
-use jiff::Timestamp;
-
 use super::rollout::{self, GroupStates, RolloutStep, StsState, stopped};
 use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::controllers::leaderworkerset::eviction_surge::{ordinal_replicas, replacements};
 use crate::model::Kind;
+use crate::model::Timers;
 use crate::model::numbers::{count, unsigned};
-use crate::policies::disruption::surge_evictions::{Replacements, RolloutPhase};
+use crate::policies::disruption::surge_evictions::{Replacements, RolloutRestriction};
 
 /// The state of an existing leader StatefulSet and its groups.
 pub(super) struct SurgeInput<'a, 's> {
@@ -30,22 +29,22 @@ pub(super) struct Surge {
 }
 
 impl SurgeInput<'_, '_> {
-    pub fn decide(&self, now: Timestamp) -> Surge {
+    pub fn decide(&self, timers: &Timers) -> Surge {
         let (limits, changed) = (self.context.limits, self.context.revision.template_changed);
         let set = &self.context.snapshot.surge_evictions;
         // A surge group above the user's partition would get the new template. If no group of that
         // template serves, treat the rollout as stopped, so that the surge group gets the old one.
         // Test: `replacement_in_a_stopped_rollout_gets_a_revision_that_serves`.
         let needs_old_revision = self.is_at_partition()
-            && set.needs_surge_group(now)
+            && set.needs_surge_group(timers)
             && stopped::new_groups(self.current, self.states).available == 0;
         if self.is_stopped || needs_old_revision {
-            return self.beside_stopped_rollout(now);
+            return self.beside_stopped_rollout(timers);
         }
         let step = rollout::next_step(limits, Some(self.current), changed, self.states);
-        let phase = self.phase(step, now);
-        let replacements = replacements(self.context, phase, 0, now);
-        if phase == RolloutPhase::Active {
+        let phase = self.phase(step, timers);
+        let replacements = replacements(self.context, phase, 0, timers);
+        if phase == RolloutRestriction::Active {
             return Surge {
                 next: step,
                 eviction_surge: step.replicas.saturating_sub(limits.max_replicas()),
@@ -60,11 +59,16 @@ impl SurgeInput<'_, '_> {
         }
     }
 
-    fn beside_stopped_rollout(&self, now: Timestamp) -> Surge {
+    fn beside_stopped_rollout(&self, timers: &Timers) -> Surge {
         let (limits, changed) = (self.context.limits, self.context.revision.template_changed);
         let step = stopped::next_step(limits, self.current, changed, self.states);
         let surge_groups = step.replicas.saturating_sub(limits.desired_replicas);
-        let replacements = replacements(self.context, RolloutPhase::AtRest, surge_groups, now);
+        let replacements = replacements(
+            self.context,
+            RolloutRestriction::AtRest,
+            surge_groups,
+            timers,
+        );
         let replicas = self.needed(&replacements);
         let next =
             stopped::with_replacements(step, replicas, limits, self.current, changed, self.states);
@@ -108,30 +112,30 @@ impl SurgeInput<'_, '_> {
     }
 
     /// Returns the phase of a rollout that is not stopped, and whose next step is `step`.
-    fn phase(&self, step: RolloutStep, now: Timestamp) -> RolloutPhase {
+    fn phase(&self, step: RolloutStep, timers: &Timers) -> RolloutRestriction {
         let desired = self.context.limits.desired_replicas;
         if self.context.revision.template_changed
             || (step.baseline.is_some() && !self.is_at_partition())
         {
-            return RolloutPhase::Active;
+            return RolloutRestriction::Active;
         }
         if step.replicas <= desired || self.current.eviction_surge > 0 {
-            return RolloutPhase::AtRest;
+            return RolloutRestriction::AtRest;
         }
         // A rollout keeps its surge groups until the last new group is ready. They may occupy the
         // very capacity that this group lacks, so the rollout could wait forever.
         // Tests: `surge_group_stays_until_the_last_new_group_is_ready`,
         // `surge_group_completes_a_rollout_whose_last_group_lacks_capacity`.
         let (lws, snapshot) = (self.context.lws, self.context.snapshot);
-        let available = snapshot.surge_evictions.available(now);
+        let available = snapshot.surge_evictions.available(timers);
         let is_stuck = snapshot.shortages.since().is_some()
             && count(available.filter(|it| it.index < Some(step.replicas))) >= desired
             // The child of a DisaggregatedSet has no rollout of its own.
             && lws.meta.controller_of_kind(Kind::DisaggregatedSet).is_none();
         if is_stuck {
-            RolloutPhase::LacksCapacity
+            RolloutRestriction::LacksCapacity
         } else {
-            RolloutPhase::Active
+            RolloutRestriction::Active
         }
     }
 }

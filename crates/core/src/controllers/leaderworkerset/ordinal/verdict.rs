@@ -2,8 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use jiff::Timestamp;
-
 use super::events;
 use super::groups::{self, OrdinalGroup};
 use super::rollout::{self, GroupStates, RolloutStep, StsState, stopped};
@@ -20,6 +18,7 @@ use crate::controllers::leaderworkerset::leader_workload::{record_baseline, reco
 use crate::controllers::leaderworkerset::ownership::claims;
 use crate::controllers::leaderworkerset::stop::cause::StopCause;
 use crate::controllers::leaderworkerset::template::stored_template::TemplateWrite;
+use crate::model::Timers;
 use crate::model::{Pod, PodGroupRef, StatefulSet};
 use crate::plan::events::Event;
 use crate::policies::disruption::surge_evictions::Replacements;
@@ -43,12 +42,13 @@ pub(crate) struct OrdinalRollout<'a> {
 
 impl<'a> OrdinalRollout<'a> {
     /// Chooses the next replicas and partition of the leader StatefulSet.
-    pub fn decide(context: &LwsContext<'a>, now: Timestamp) -> Self {
+    pub fn decide(context: &LwsContext<'a>, timers: &Timers) -> Self {
         let (snapshot, limits, revision) = (context.snapshot, context.limits, &context.revision);
         let sts = context.workload.owned().and(snapshot.leader_sts.as_deref());
-        let is_waiting = |leader: &Pod| snapshot.availability.is_waiting(leader, now);
-        let groups = groups::groups(snapshot, &revision.key, is_waiting, now);
-        let current = sts.map(|sts| groups::sts_state(snapshot, sts, limits, &revision.key, now));
+        let is_waiting = |leader: &Pod| snapshot.availability.is_waiting(leader, timers);
+        let groups = groups::groups(snapshot, &revision.key, is_waiting, timers);
+        let current =
+            sts.map(|sts| groups::sts_state(snapshot, sts, limits, &revision.key, timers));
         let replicas = current.map_or(limits.desired_replicas, |current| current.replicas);
         let states = groups::states(&groups, replicas);
         let changed = revision.template_changed;
@@ -59,7 +59,7 @@ impl<'a> OrdinalRollout<'a> {
             || sts.is_some_and(|sts| !sts.has_one_revision());
         let stop = match current {
             Some(current) if is_rolling => {
-                StopCause::assess(context, stopped::new_groups(current, &states), now)
+                StopCause::assess(context, stopped::new_groups(current, &states), timers)
             }
             _ => None,
         };
@@ -76,7 +76,7 @@ impl<'a> OrdinalRollout<'a> {
                     is_rolling,
                     is_stopped: stop.is_some(),
                 };
-                rollout.decide(now)
+                rollout.decide(timers)
             }
             None => Surge {
                 next: rollout::next_step(limits, None, changed, &states),
@@ -111,10 +111,10 @@ impl<'a> OrdinalRollout<'a> {
         context: &LwsContext<'a>,
         pod_group: Option<&PodGroupRef>,
         retry: Option<&CreateRetry<'a>>,
-        now: Timestamp,
+        timers: &Timers,
     ) -> WorkloadVerdict<'a> {
         let leaders = context.leader_template(pod_group);
-        let template = TemplateWrite::decide(context, &leader_sts::template(&leaders), now);
+        let template = TemplateWrite::decide(context, &leader_sts::template(&leaders), timers);
         let next = match self.current {
             // If the write repairs a pod template that differs from its revision, raise the
             // partition above all groups. Kubernetes would otherwise start to replace them at once.
@@ -153,7 +153,7 @@ impl<'a> OrdinalRollout<'a> {
         if let Some(retry) = retry {
             retry.annotate_leader_workload(&mut desired);
         }
-        let verdict = assess_workload(context, desired, template, now);
+        let verdict = assess_workload(context, desired, template, timers);
         WorkloadVerdict {
             on_update,
             removes_groups: self.current.is_some_and(|current| {

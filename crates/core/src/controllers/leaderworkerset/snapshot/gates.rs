@@ -77,7 +77,7 @@ fn has_own_service(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
 /// Returns whether the previous leader of this name has failed. The cache remembers a deleted
 /// leader (as a tombstone) only if it had failed.
 fn follows_failure(leader: &Pod, cache: &Cache) -> bool {
-    let group = cache.group(leader.key());
+    let group = cache.cached_group(leader.key());
     group.is_some_and(|group| group.tombstones().any(|deleted| deleted.pod.is_leader()))
 }
 

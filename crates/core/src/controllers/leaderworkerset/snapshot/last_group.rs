@@ -11,7 +11,7 @@ use lws_api::names::{ds_label, label};
 use crate::cache::Cache;
 use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::model::numbers::unsigned;
-use crate::model::{GroupView, Lws, Members, Placement, Pod};
+use crate::model::{Group, GroupView, Lws, Placement, Pod};
 use crate::policies::capacity::{CapacityDemand, Shortages};
 use crate::policies::disruption::surge_evictions::eviction_surge_of;
 
@@ -83,7 +83,7 @@ fn is_blocked(
     shortages: &Shortages,
     cache: &Cache,
 ) -> bool {
-    let is_current = |group: &Members| group.leader.meta.label(label::REVISION) == revision;
+    let is_current = |group: &Group| group.leader.meta.label(label::REVISION) == revision;
     let may_be_queued = lws.spec.scheduling.is_some()
         || cache
             .blocked_pods(lws)
@@ -92,9 +92,8 @@ fn is_blocked(
     if *shortages == Shortages::default() && !may_be_queued {
         return false;
     }
-    let groups = leaders.iter().map(|leader| cache.members(leader));
-    let (ready, unready): (Vec<_>, Vec<_>) =
-        groups.partition(|it| cache.is_group_ready(&it.leader));
+    let groups = leaders.iter().map(|leader| cache.group(leader));
+    let (ready, unready): (Vec<_>, Vec<_>) = groups.partition(|it| it.is_ready);
     if unready
         .iter()
         .any(|it| it.placement(lws).is_scheduled() && is_current(it))

@@ -3,13 +3,12 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 use jiff::Timestamp;
 use lws_api::names::label;
 
 use crate::cache::Cache;
-use crate::model::availability::until_next;
+use crate::model::Timers;
 use crate::model::numbers::count;
 use crate::model::{Cause, Lws, Pod, recovery};
 use crate::policies::capacity::{CapacityDemand, NonServingGroup, Shortages};
@@ -103,17 +102,9 @@ impl NonServingGroups {
 
     /// Returns whether old groups with an unready leader exist, and all of them became unready so
     /// recently that they may still recover.
-    pub(crate) fn may_all_recover(&self, revision: &str, now: Timestamp) -> bool {
+    pub(crate) fn may_all_recover(&self, revision: &str, timers: &Timers) -> bool {
         let mut groups = self.old(revision).filter(|it| !it.leader.ready).peekable();
-        groups.peek().is_some() && groups.all(|group| group.newly_unready_until > Some(now))
-    }
-
-    /// Returns the delay until the next newly unready group is no longer expected to recover.
-    pub(crate) fn requeue_after(&self, now: Timestamp) -> Option<Duration> {
-        until_next(
-            self.groups.iter().filter_map(|it| it.newly_unready_until),
-            now,
-        )
+        groups.peek().is_some() && groups.all(|group| timers.is_before(group.newly_unready_until))
     }
 
     /// Counts the unready groups whose revision is not `revision`.
@@ -130,11 +121,11 @@ impl NonServingGroups {
         &self,
         revision: &str,
         rolled_back: &BTreeSet<&str>,
-        now: Timestamp,
+        timers: &Timers,
     ) -> impl Iterator<Item = &Pod> {
         let stays_down = move |it: &RetirementCandidate| {
             rolled_back.contains(it.leader.meta.label(label::REVISION))
-                && it.newly_unready_until <= Some(now)
+                && !timers.is_before(it.newly_unready_until)
         };
         self.old(revision)
             .filter(move |it| {

@@ -6,7 +6,6 @@ use lws_api::names::ds_label;
 
 use crate::cache::Cache;
 use crate::model::{Lws, Pod, StatefulSet};
-use crate::status::conditions::{REPLICA_FAILURE, UPDATE_IN_PROGRESS, find_true};
 
 /// The pods that a LeaderWorkerSet (LWS) lacks.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -23,7 +22,7 @@ pub struct Shortfall {
 impl Shortfall {
     pub(crate) fn observe(lws: &Lws, cache: &Cache) -> Self {
         let mut incomplete_groups = Vec::new();
-        if find_true(&lws.status.conditions, REPLICA_FAILURE).is_some() {
+        if lws.has_failed_write() {
             for leader in cache.leaders_of(lws.key()) {
                 let group = cache.group_view(leader);
                 if let Some(sts) = cache.worker_sts_of(leader)
@@ -45,7 +44,7 @@ impl Shortfall {
 /// Returns whether `peer` has old or surge groups, or another DisaggregatedSet revision than `lws`.
 fn is_rolling(peer: &Lws, lws: &Lws, cache: &Cache) -> bool {
     let leader_sts = cache.stateful_set(peer.key());
-    find_true(&peer.status.conditions, UPDATE_IN_PROGRESS).is_some()
+    peer.status.record.is_updating()
         || leader_sts.is_some_and(|sts| sts.replicas > peer.spec.replicas())
         || peer.meta.label(ds_label::REVISION) != lws.meta.label(ds_label::REVISION)
 }

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -10,6 +9,7 @@ use lws_api::names::label;
 
 use crate::cache::Cache;
 use crate::controllers::leaderworkerset::steps::report_problem;
+use crate::model::Timers;
 use crate::model::{Lws, ObjectKey, Pod};
 use crate::plan::events::{Action, Event};
 use crate::status::conditions::{ConditionDetail, PODS_STUCK, REPLACEMENT_BLOCKED};
@@ -65,19 +65,9 @@ impl StuckPods {
     }
 
     /// Returns the pods that are stuck terminating at `now`.
-    pub fn at(&self, now: Timestamp) -> BTreeSet<&ObjectKey> {
-        let stuck = self.0.iter().filter(|it| it.stuck_at <= now);
+    pub fn at(&self, timers: &Timers) -> BTreeSet<&ObjectKey> {
+        let stuck = self.0.iter().filter(|it| timers.has_passed(it.stuck_at));
         stuck.map(|it| it.pod.key()).collect()
-    }
-
-    /// Returns the time until the next pod counts as stuck, or must be reported in `PodsStuck`.
-    pub(crate) fn requeue_after(&self, now: Timestamp) -> Option<Duration> {
-        let times = self
-            .0
-            .iter()
-            .flat_map(|it| [Some(it.stuck_at), it.reported_at]);
-        let next = times.flatten().filter(|time| *time > now).min()?;
-        Some(next.duration_since(now).unsigned_abs())
     }
 
     /// Sets or removes the `PodsStuck` condition. Returns an event if it is new or changed.
@@ -85,19 +75,26 @@ impl StuckPods {
         &self,
         lws: &Lws,
         conditions: &mut Vec<Condition>,
-        now: Timestamp,
+        timers: &Timers,
     ) -> Option<Event> {
-        let detail = self.detail(lws, now);
-        report_problem(lws, PODS_STUCK, Action::Update, detail, conditions, now)
+        let detail = self.detail(lws, timers);
+        report_problem(
+            lws,
+            PODS_STUCK,
+            Action::Update,
+            detail,
+            conditions,
+            timers.now,
+        )
     }
 
     /// Describes one stuck pod for the condition. Prefers a pod whose replacement needs the same
     /// name.
-    fn detail(&self, lws: &Lws, now: Timestamp) -> Option<ConditionDetail> {
+    fn detail(&self, lws: &Lws, timers: &Timers) -> Option<ConditionDetail> {
         let pod = self
             .0
             .iter()
-            .filter(|it| it.reported_at.is_some_and(|time| time <= now))
+            .filter(|it| timers.has_passed(it.reported_at))
             .map(|it| &it.pod)
             .min_by_key(|pod| !is_name_needed(lws, pod))?;
         if is_name_needed(lws, pod) {

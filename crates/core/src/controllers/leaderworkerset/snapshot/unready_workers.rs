@@ -25,8 +25,8 @@ pub(crate) fn observe(lws: &Lws, cache: &Cache) -> bool {
         return lws.status.serves_with_unready_workers;
     }
     leaders().any(|leader| {
-        let group = cache.members(leader);
-        cache.group_view(leader).health(false) == Health::LeaderOnlyReady
+        let group = cache.group(leader);
+        group.health() == Health::LeaderOnlyReady
             && !leader.has_group_gate
             && !lws.was_ever_available(leader.meta.label(label::REVISION))
             && group.placed_at().is_some()

@@ -8,6 +8,7 @@ use lws_api::names::label;
 use super::{STARTS_PER_REVISION, Start, Starts, WaitReason, starting};
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::removal::Removal;
+use crate::model::Timers;
 use crate::model::state::reclaims;
 use crate::model::{Lws, Pod};
 use crate::plan::batch::{BATCH_SIZE, NEXT_BATCH_DELAY};
@@ -15,14 +16,13 @@ use crate::plan::events::{Action, Event};
 use crate::plan::scheduling_gate::{DEFERRED, WAITING, remove_gate};
 use crate::plan::{OnError, Plan, Step};
 use crate::resources::affinity::colocation_topology;
-use crate::status::conditions::has_been_available;
 
 /// How long a leader must wait at its scheduling gate before an event reports it, and the requeue
 /// delay while it waits. Shorter waits are routine.
 const NOTICEABLE_WAIT: Duration = Duration::from_secs(5);
 
 /// Adds the gate removals for `starts` to the plan, and the events for leaders that wait.
-pub(crate) fn emit(snapshot: &LwsSnapshot, starts: &Starts<'_>, plan: &mut Plan, now: Timestamp) {
+pub(crate) fn emit(snapshot: &LwsSnapshot, starts: &Starts<'_>, plan: &mut Plan, timers: &Timers) {
     let lws = &*snapshot.lws;
     let starting = starting(starts);
     if starting.len() >= STARTS_PER_REVISION {
@@ -30,7 +30,7 @@ pub(crate) fn emit(snapshot: &LwsSnapshot, starts: &Starts<'_>, plan: &mut Plan,
     }
     for leader in starting {
         plan.steps
-            .push(admit(lws, leader, now).on_error(OnError::Continue));
+            .push(admit(lws, leader, timers.now).on_error(OnError::Continue));
     }
     let waiting = starts.iter().filter_map(|(leader, start)| match start {
         // Emit no event for a leader that only waits for the next batch, which follows within a
@@ -40,11 +40,11 @@ pub(crate) fn emit(snapshot: &LwsSnapshot, starts: &Starts<'_>, plan: &mut Plan,
     });
     for (leader, reason) in waiting.take(BATCH_SIZE) {
         plan.requeue(NOTICEABLE_WAIT);
-        if wastes_quota(snapshot, leader, reason, now) {
+        if wastes_quota(snapshot, leader, reason, timers.now) {
             for step in Removal::QuotaNeeded.steps(lws, &[leader]) {
                 plan.steps.push(step.on_error(OnError::Continue));
             }
-        } else if let Some(event) = report(lws, leader, reason, now) {
+        } else if let Some(event) = report(lws, leader, reason, timers.now) {
             plan.events.push(event);
         }
     }
@@ -58,7 +58,7 @@ fn admit(lws: &Lws, leader: &Pod, now: Timestamp) -> Step {
     };
     let step = remove_gate(leader, topology.as_deref(), avoided);
     // Emit no event for the first leaders of a new set, because they replace nothing.
-    if !has_been_available(&lws.status.conditions) && !has_waited(leader, now) {
+    if !lws.status.record.has_been_available() && !has_waited(leader, now) {
         return step;
     }
     let note = format!("Leader pod {} admitted for scheduling", leader.key().name);

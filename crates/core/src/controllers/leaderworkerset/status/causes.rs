@@ -1,11 +1,10 @@
 //! Selects the unready pods that the status names, each with its [`Cause`].
 
-use std::time::Duration;
-
-use jiff::{SignedDuration, Timestamp};
+use jiff::SignedDuration;
 use lws_api::names::label;
 
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
+use crate::model::Timers;
 use crate::model::{Cause, Lws, Pod};
 
 /// How old a pod must be before the status reports that it waits for gates, claims or workers.
@@ -44,12 +43,12 @@ pub(crate) struct Causes {
 impl Causes {
     /// Picks one blocked pod for each startup stage. Prefers pods of the revision `revision_key`,
     /// and within a gang, the pod whose scheduler message is about nodes.
-    pub fn find(snapshot: &LwsSnapshot, revision_key: &str, now: Timestamp) -> Self {
+    pub fn find(snapshot: &LwsSnapshot, revision_key: &str, timers: &Timers) -> Self {
         let pending = snapshot.pending.iter().flat_map(|it| it.members().pods());
         let blocked = snapshot.blocked_pods.iter().map(|pod| &**pod);
         let mut pods: Vec<&Pod> = pending
             .filter(|pod| pod.is_unschedulable())
-            .chain(blocked.filter(|pod| time_left(pod, now).is_none()))
+            .chain(blocked.filter(|pod| !waits_as_usual(pod, timers)))
             .filter(|pod| !snapshot.node_loss.affects(pod))
             .collect();
         let is_outdated = |pod| is_outdated(&snapshot.lws, pod, revision_key);
@@ -91,22 +90,13 @@ pub(crate) fn is_outdated(lws: &Lws, pod: &Pod, revision_key: &str) -> bool {
     pod.meta.label(label::REVISION) != revision_key && !is_protected
 }
 
-/// Returns the time until the next blocked pod has waited long enough to be reported.
-pub(crate) fn requeue_after(snapshot: &LwsSnapshot, now: Timestamp) -> Option<Duration> {
-    let pods = snapshot.blocked_pods.iter();
-    pods.filter_map(|pod| time_left(pod, now)).min()
-}
-
-fn time_left(pod: &Pod, now: Timestamp) -> Option<Duration> {
+/// Returns whether a blocked pod has not yet waited long enough to be reported.
+fn waits_as_usual(pod: &Pod, timers: &Timers) -> bool {
     let created = pod.meta.creation_timestamp;
-    let (start, wait) = match Cause::of(pod)? {
-        Cause::Container(..) => return None,
-        Cause::NoSandbox => (pod.conditions.scheduled_at().or(created)?, SANDBOX_WAIT),
-        _ => (created?, ORDINARY_WAIT),
+    let (start, wait) = match Cause::of(pod) {
+        None | Some(Cause::Container(..)) => return false,
+        Some(Cause::NoSandbox) => (pod.conditions.scheduled_at().or(created), SANDBOX_WAIT),
+        Some(_) => (created, ORDINARY_WAIT),
     };
-    let waited = now.duration_since(start);
-    if waited >= wait {
-        return None;
-    }
-    Some(wait.saturating_sub(waited).unsigned_abs())
+    start.is_some_and(|start| !timers.has_expired(start, wait))
 }

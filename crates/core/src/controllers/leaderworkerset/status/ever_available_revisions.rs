@@ -6,22 +6,22 @@
 
 use std::collections::BTreeSet;
 
-use jiff::Timestamp;
 use lws_api::capacity::MAX_EVER_AVAILABLE_REVISIONS;
 use lws_api::names::label;
 
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::model::Pod;
+use crate::model::Timers;
 
 /// Returns the next `status.everAvailableRevisions`: first the revisions with an available group,
 /// then those that had one earlier. `current`, the revision of the spec, is dropped if
 /// [`must_become_available_again`] says so.
-pub(super) fn list(snapshot: &LwsSnapshot, current: &str, now: Timestamp) -> Vec<String> {
+pub(super) fn list(snapshot: &LwsSnapshot, current: &str, timers: &Timers) -> Vec<String> {
     let lws = &snapshot.lws;
     let available: BTreeSet<&str> = snapshot
         .leaders
         .iter()
-        .filter(|leader| is_available_group(snapshot, leader, now))
+        .filter(|leader| is_available_group(snapshot, leader, timers))
         .map(|leader| leader.meta.label(label::REVISION))
         .collect();
     let earlier = lws
@@ -68,9 +68,9 @@ fn must_become_available_again(
     lws.is_failing(current) || replaces_healthy_revision
 }
 
-fn is_available_group(snapshot: &LwsSnapshot, leader: &Pod, now: Timestamp) -> bool {
+fn is_available_group(snapshot: &LwsSnapshot, leader: &Pod, timers: &Timers) -> bool {
     let group = snapshot.group(leader);
-    group.health(group.is_ready()).is_serving() && !snapshot.availability.is_waiting(leader, now)
+    group.health(group.is_ready()).is_serving() && !snapshot.availability.is_waiting(leader, timers)
 }
 
 #[cfg(test)]
@@ -97,14 +97,17 @@ mod tests {
         let mut snapshot = avoiding(&["a"]);
         add_group(&mut snapshot, 0, "b", true);
         add_group(&mut snapshot, 1, "c", false);
-        assert_eq!(list(&snapshot, "b", NOW), ["b", "a"]);
+        assert_eq!(list(&snapshot, "b", &Timers::new(NOW)), ["b", "a"]);
     }
 
     #[test]
     fn new_revision_displaces_the_last_of_a_full_list() {
         let mut snapshot = avoiding(&["9", "8", "7", "6", "5", "4", "3", "2", "1", "0"]);
         add_group(&mut snapshot, 0, "b", true);
-        assert_eq!(list(&snapshot, "b", NOW).concat(), "b987654321");
+        assert_eq!(
+            list(&snapshot, "b", &Timers::new(NOW)).concat(),
+            "b987654321"
+        );
     }
 
     #[test]
@@ -113,8 +116,8 @@ mod tests {
         add_group(&mut snapshot, 0, "c", true);
         let uid = snapshot.leaders[0].meta.uid.clone();
         snapshot.availability.0.insert(uid, Some(at(30)));
-        assert!(list(&snapshot, "c", at(29)).is_empty());
-        assert_eq!(list(&snapshot, "c", at(30)), ["c"]);
+        assert!(list(&snapshot, "c", &Timers::new(at(29))).is_empty());
+        assert_eq!(list(&snapshot, "c", &Timers::new(at(30))), ["c"]);
     }
 
     /// The spec has the revision `a`, which has no available group. Of two groups, `ready` are.
@@ -142,7 +145,11 @@ mod tests {
                 snapshot.revisions.push(stored);
             }
             add_group(&mut snapshot, 0, "b", ready > 0);
-            assert_eq!(list(&snapshot, "a", NOW).concat(), expected, "{case}");
+            assert_eq!(
+                list(&snapshot, "a", &Timers::new(NOW)).concat(),
+                expected,
+                "{case}"
+            );
         }
     }
 

@@ -17,16 +17,17 @@ use crate::controllers::leaderworkerset::status::summary::{
     AVAILABLE, EXHAUSTED, PROGRESSING, StatusSummary, UPDATING,
 };
 use crate::model::numbers::count;
-use crate::model::{CLAIM_MISSING, GroupView, Kind, Pod, Uid, clock, state};
+use crate::model::{GroupView, Kind, Pod, Uid, state};
 use crate::plan::denial::ApiDenial;
 use crate::plan::events::{Action, Event, Reference};
 use crate::plan::ownership::is_final_service;
 use crate::plan::{FailedWrite, Purpose};
 use crate::resources::affinity::leader_topology;
+use crate::status::conditions::CLAIM_MISSING;
 use crate::status::conditions::{
     ConditionDetail, FAILED_CREATE, PAUSED, PODS_FAILING, PODS_WAITING, QUOTA_EXCEEDED,
     RECONCILING, REPLICA_FAILURE, ROLLOUT_PAUSED, STALLED, WORKERS_NOT_READY, availability, find,
-    find_true, has_been_available, set_or_remove, waiting_for,
+    find_true, set_or_remove, waiting_for,
 };
 use crate::status::state::SetFacts;
 
@@ -107,7 +108,7 @@ fn awaited_groups(snapshot: &LwsSnapshot, revision_key: &str) -> Vec<Arc<str>> {
         .iter()
         .filter(|leader| !GroupView::of_leader(leader).is_recreating())
         .partition(|leader| leader.meta.label(label::REVISION) == revision_key);
-    if old.is_empty() && !has_been_available(&snapshot.lws.status.conditions) {
+    if old.is_empty() && !snapshot.lws.status.record.has_been_available() {
         return Vec::new();
     }
     old.into_iter()
@@ -223,12 +224,6 @@ pub(super) fn set_conditions(
     generation: i64,
     now: Timestamp,
 ) {
-    // Reset `QuotaExceeded` if its transition time comes from a wrong clock. A DisaggregatedSet
-    // frees quota only once this condition is a minute old, so a time in the future would delay
-    // that.
-    conditions.retain(|it| {
-        it.type_ != QUOTA_EXCEEDED || !clock::is_implausible(it.last_transition_time.0, now)
-    });
     let quota = if summary.exceeds_quota {
         let mut message = "A ResourceQuota rejects a pod or another object of the set".to_owned();
         if summary.conditions.contains(&UPDATING) {
@@ -297,7 +292,7 @@ fn reconciling(summary: &StatusSummary) -> Option<ConditionDetail> {
 /// Repeats a new failure to create pods as an event of the LeaderWorkerSet.
 pub(super) fn pod_failure_event(snapshot: &LwsSnapshot) -> Option<Event> {
     let (lws, failure) = (&*snapshot.lws, snapshot.create_failure.as_ref()?);
-    let is_new = find_true(&lws.status.conditions, REPLICA_FAILURE).is_none();
+    let is_new = !lws.has_failed_write();
     if !is_new || failure.kind != Kind::Pod {
         return None;
     }

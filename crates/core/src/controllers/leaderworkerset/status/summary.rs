@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use jiff::Timestamp;
 use lws_api::dry_run::DryRunFailure;
 use lws_api::progress::RolloutProgress;
 
 use super::causes::{Causes, PodCause};
 use crate::model::Lws;
+use crate::model::Timers;
 use crate::status::conditions::{self, ConditionDetail};
 use crate::status::message::with_effect;
 use crate::status::progress::exceeded;
@@ -83,9 +83,9 @@ impl StatusSummary {
     /// Returns the reason and message to report if the rollout has exceeded its progress deadline.
     /// The message also describes any unschedulable groups, because it overwrites the
     /// `GroupUnschedulable` message.
-    pub fn missed_deadline(&self, lws: &Lws, now: Timestamp) -> Option<ConditionDetail> {
+    pub fn missed_deadline(&self, lws: &Lws, timers: &Timers) -> Option<ConditionDetail> {
         let deadline = lws.spec.progress_deadline_seconds;
-        let missed = exceeded(self.progress.as_ref(), deadline, now)?;
+        let missed = exceeded(self.progress.as_ref(), deadline, timers)?;
         let Some(pending) = &self.unschedulable else {
             return Some(missed);
         };

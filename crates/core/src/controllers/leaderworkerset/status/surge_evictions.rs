@@ -8,12 +8,13 @@ use lws_api::names::label;
 use super::summary::{AVAILABLE, NOT_DEGRADED, StatusSummary, UPDATING};
 use crate::controllers::leaderworkerset::output::LwsStatusInput;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
+use crate::model::Timers;
 use crate::model::numbers::count;
 use crate::model::state::replacements::Cause::Eviction;
 use crate::model::state::replacements::{Replacement, State};
 use crate::model::{Cause, Lws};
 use crate::plan::events::{Action, Event};
-use crate::policies::disruption::surge_evictions::{ObservedGroup, SurgeEvictions};
+use crate::policies::disruption::surge_evictions::{EvictionGroup, SurgeEvictions};
 use crate::resources::int32;
 use crate::status::conditions::{ConditionDetail, SURGE_EVICTION, announce, set_or_remove};
 use crate::status::message::with_detail;
@@ -30,7 +31,7 @@ pub(super) fn summarize(
     summary: StatusSummary,
     snapshot: &LwsSnapshot,
     status_input: &LwsStatusInput,
-    now: Timestamp,
+    timers: &Timers,
 ) -> StatusSummary {
     let (surge_evictions, entries) = (&snapshot.surge_evictions, &status_input.replacements);
     let revision_key = status_input.revision_key.as_str();
@@ -38,7 +39,7 @@ pub(super) fn summarize(
     // A partition keeps old groups on purpose, so they count too.
     let has_partition = snapshot.lws.spec.partition() > 0;
     let counted = surge_evictions
-        .available(now)
+        .available(timers)
         .filter(|group| has_partition || group.leader.meta.label(label::REVISION) == revision_key);
     let has_enough_available = count(counted) >= summary.desired.max(1)
         && !summary.is_degraded
@@ -55,14 +56,14 @@ pub(super) fn summarize(
     let is_finishing = surge_evictions.eviction_surge > 0
         || entries.iter().any(|it| it.cause != Eviction)
         || (snapshot.lws.has_surge_eviction() && has_enough_available && !is_settled);
-    let oldest = describe_timeout(surge_evictions, now).or_else(|| {
+    let oldest = describe_timeout(surge_evictions, timers).or_else(|| {
         let mut evictions = entries.iter().filter(|it| it.cause == Eviction);
-        evictions.find_map(|it| describe(surge_evictions, it, now))
+        evictions.find_map(|it| describe(surge_evictions, it, timers))
     });
     let has_waiting_eviction = surge_evictions
-        .marked(now)
-        .any(|it| it.is_available(now) && !it.has_drain_ended);
-    let stand_in = describe_serving_surge_group(surge_evictions, entries, now);
+        .marked(timers)
+        .any(|it| it.is_available(timers) && !it.has_drain_ended);
+    let stand_in = describe_serving_surge_group(surge_evictions, entries, timers);
     // If a pod lacks its ResourceClaim, do not advise adding nodes. The message names the claim
     // instead.
     let scheduling = summary.causes.scheduling.as_ref();
@@ -79,7 +80,7 @@ pub(super) fn summarize(
         },
         None if is_finishing => (
             "FinishingReplacement",
-            stand_in.unwrap_or_else(|| describe_end(surge_evictions, now)),
+            stand_in.unwrap_or_else(|| describe_end(surge_evictions, timers)),
         ),
         None => return summary,
     };
@@ -96,7 +97,7 @@ pub(super) fn summarize(
     // Count the available groups that are not temporary surge groups. All Hash groups count,
     // because they have no index (`None` sorts first).
     let staying = surge_evictions
-        .available(now)
+        .available(timers)
         .filter(|group| group.index < Some(surge_evictions.desired));
     StatusSummary {
         relies_on_surge_group: count(staying) < surge_evictions.desired,
@@ -113,13 +114,15 @@ pub(super) fn summarize(
 
 /// Reports a group that was evicted without a replacement, if the set now lacks available groups.
 /// The eviction can happen before any reconcile has reported the end of its wait.
-fn describe_timeout(set: &SurgeEvictions, now: Timestamp) -> Option<(&'static str, String)> {
-    if count(set.available(now)) >= set.desired {
+fn describe_timeout(set: &SurgeEvictions, timers: &Timers) -> Option<(&'static str, String)> {
+    if count(set.available(timers)) >= set.desired {
         return None;
     }
-    let group = set.marked(now).find(|group| {
-        let waited = group.marked_at.map(|it| now.duration_since(it));
-        group.leader.meta.is_terminating() && waited >= Some(set.wait)
+    let group = set.marked(timers).find(|group| {
+        group.leader.meta.is_terminating()
+            && group
+                .marked_at
+                .is_some_and(|it| timers.has_expired(it, set.wait))
     })?;
     let mut message = format!(
         "Group {} was evicted, because no replacement became available within {}s",
@@ -137,7 +140,7 @@ fn describe_timeout(set: &SurgeEvictions, now: Timestamp) -> Option<(&'static st
 fn describe(
     set: &SurgeEvictions,
     entry: &Replacement,
-    now: Timestamp,
+    timers: &Timers,
 ) -> Option<(&'static str, String)> {
     let (name, group) = (&entry.group, set.group(&entry.group)?);
     if group.leader.meta.is_terminating() || entry.state == State::Canceled {
@@ -146,7 +149,7 @@ fn describe(
     Some(if entry.state == State::Available {
         let message = format!("A replacement of group {name} is available");
         ("ReplacementReady", message)
-    } else if entry.wait_end(set.wait) > now {
+    } else if timers.is_before(entry.wait_end(set.wait)) {
         ("WaitingForReplacement", describe_wait(set, entry))
     } else if let Some(reason) = set.reason_to_stay(&group.leader) {
         (TIMED_OUT, format!("An eviction waits, because {reason}"))
@@ -205,24 +208,24 @@ fn is_down(surge_evictions: &SurgeEvictions) -> bool {
 /// Describes the time after an eviction has stopped waiting, until the set is back at
 /// `spec.replicas` groups.
 // Test: `end_of_a_surge_eviction_says_what_serves_and_why`.
-fn describe_end(surge_evictions: &SurgeEvictions, now: Timestamp) -> String {
+fn describe_end(surge_evictions: &SurgeEvictions, timers: &Timers) -> String {
     if is_down(surge_evictions) {
         // Name the group that is likely to serve first: preferably one that is scheduled and has no
         // stuck pod.
         let next = surge_evictions
             .groups
             .iter()
-            .min_by_key(|it| (it.cannot_return_at.is_some(), !it.is_placed));
+            .min_by_key(|it| (it.cannot_return_at.is_some(), !it.is_placed()));
         return match next {
-            Some(group) => format!("No group is serving, because {}", why_down(group, now)),
+            Some(group) => format!("No group is serving, because {}", why_down(group, timers)),
             None => "No group is serving, because none has been created yet".to_owned(),
         };
     }
-    let is_lost = |group: &&ObservedGroup| group.cannot_return_at.is_some_and(|time| time <= now);
+    let is_lost = |group: &&EvictionGroup| timers.has_passed(group.cannot_return_at);
     match surge_evictions.groups.iter().find(is_lost) {
         Some(group) => format!(
             "The set needs a surge group, because {}",
-            why_down(group, now)
+            why_down(group, timers)
         ),
         None => "The set is returning to its desired replicas".to_owned(),
     }
@@ -232,14 +235,14 @@ fn describe_end(surge_evictions: &SurgeEvictions, now: Timestamp) -> String {
 fn describe_serving_surge_group(
     set: &SurgeEvictions,
     entries: &[Replacement],
-    now: Timestamp,
+    timers: &Timers,
 ) -> Option<String> {
-    let serves = |name: &String| set.group(name).is_some_and(|it| it.is_available(now));
+    let serves = |name: &String| set.group(name).is_some_and(|it| it.is_available(timers));
     let mut absent = entries.iter().filter(|it| it.cause != Eviction);
     let entry = absent.find(|it| it.replacement.as_ref().is_some_and(serves))?;
     let (name, group) = (&entry.group, set.group(&entry.group)?);
     let cause = match entry.state {
-        _ if set.cannot_return(group, now) => why_down(group, now),
+        _ if set.cannot_return(group, timers) => why_down(group, timers),
         State::WaitingForTurn => {
             format!("group {name} waits to return until more urgent groups have their nodes")
         }
@@ -248,20 +251,20 @@ fn describe_serving_surge_group(
         }
         State::WaitingForNodes => format!("group {name} {NO_NODES}"),
         State::WaitingForDrain => format!("group {name} is on a cordoned node"),
-        _ => why_down(group, now),
+        _ => why_down(group, timers),
     };
     Some(format!("A surge group serves, because {cause}"))
 }
 
 /// Says why a group is not serving, with the remedy if it needs one.
-fn why_down(group: &ObservedGroup, now: Timestamp) -> String {
+fn why_down(group: &EvictionGroup, timers: &Timers) -> String {
     let state = if group.leader.is_exhausted() {
         "has exhausted its restart budget. Run `kubectl lws recover`"
-    } else if group.cannot_return_at.is_some_and(|time| time <= now) {
+    } else if timers.has_passed(group.cannot_return_at) {
         "has a pod that is stuck or on a lost node. See the condition PodsStuck or NodeLost"
     } else if group.leader.meta.is_terminating() {
         "is terminating"
-    } else if group.is_unschedulable {
+    } else if group.is_unschedulable() {
         NO_NODES
     } else {
         "is not ready"

@@ -4,14 +4,18 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use lws_api::leaderworkerset::LeaderWorkerSetStatus;
 use lws_api::names::label;
+use lws_api::record::{StatusRecord, WriteFailure};
 
+use super::summary::{AVAILABLE, UPDATING};
 use crate::controllers::leaderworkerset::status::summary::{
     DesiredCondition, NOT_AVAILABLE, NOT_UPDATING, PROGRESSING, StatusSummary,
 };
 use crate::model::Lws;
+use crate::model::Timers;
 use crate::plan::events::{Action, Event};
 use crate::status::conditions::{ConditionDetail, UNSCHEDULABLE, announce, find, put};
 use crate::status::progress::{DEADLINE_EXCEEDED, set_not_progressing};
+use crate::status::record::{Observations, since, write_failure};
 
 /// The desired status and the events to emit once it is written.
 #[derive(Clone, Debug, PartialEq)]
@@ -29,7 +33,7 @@ pub(crate) fn build_status(
     lws: &Lws,
     summary: &StatusSummary,
     is_observed: bool,
-    now: Timestamp,
+    timers: &Timers,
 ) -> StatusUpdate {
     let generation = lws.meta.generation;
     let mut conditions = lws.status.conditions.clone();
@@ -37,9 +41,9 @@ pub(crate) fn build_status(
     let mut other_events = Vec::new();
     for condition in &summary.conditions {
         if condition.kind == PROGRESSING.kind
-            && let Some(detail) = summary.missed_deadline(lws, now)
+            && let Some(detail) = summary.missed_deadline(lws, timers)
         {
-            if set_not_progressing(&mut conditions, &detail, generation, now) {
+            if set_not_progressing(&mut conditions, &detail, generation, timers.now) {
                 other_events.push(Event::warning(
                     lws,
                     DEADLINE_EXCEEDED,
@@ -50,14 +54,14 @@ pub(crate) fn build_status(
         } else if *condition == PROGRESSING
             && let Some(message) = &summary.unschedulable
         {
-            other_events.extend(set_unschedulable(&mut conditions, lws, message, now));
+            other_events.extend(set_unschedulable(&mut conditions, lws, message, timers.now));
         } else if *condition == NOT_AVAILABLE {
-            changed |= set_unavailable(&mut conditions, generation, now);
+            changed |= set_unavailable(&mut conditions, generation, timers.now);
         } else {
-            changed |= set_condition(&mut conditions, *condition, generation, now);
+            changed |= set_condition(&mut conditions, *condition, generation, timers.now);
         }
     }
-    clear_others(&mut conditions, &summary.conditions, now);
+    clear_others(&mut conditions, &summary.conditions, timers.now);
     for condition in &mut conditions {
         condition.observed_generation = Some(generation);
     }
@@ -72,6 +76,9 @@ pub(crate) fn build_status(
         unreplaced_groups: lws.status.unreplaced_groups.clone(),
         recent_failures: lws.status.recent_failures.clone(),
         reclaims: lws.status.reclaims.clone(),
+        record: record(lws, summary, timers.now),
+        working_revisions: Vec::new(),
+        yields: None,
         conditions,
         // The caller derives `state` once all conditions are set.
         state: String::new(),
@@ -91,6 +98,26 @@ pub(crate) fn build_status(
         status,
         event,
         other_events,
+    }
+}
+
+/// Returns the next `status.record`.
+fn record(lws: &Lws, summary: &StatusSummary, now: Timestamp) -> StatusRecord {
+    let stored = &lws.status.record;
+    let observed = Observations {
+        stalled: summary.stalled.as_ref(),
+        awaits_surge_eviction: summary.awaits_surge_eviction,
+        is_updating: summary.conditions.contains(&UPDATING),
+        is_available: summary.conditions.contains(&AVAILABLE),
+        has_surge_eviction: summary.surge_eviction.is_some(),
+    };
+    let write_failure = summary.failure.as_ref().map(write_failure);
+    let lacks_quota = summary.exceeds_quota || write_failure == Some(WriteFailure::ClaimMissing);
+    StatusRecord {
+        update_start_time: since(observed.is_updating, stored.update_start_time.as_ref(), now),
+        write_failure,
+        over_quota_time: since(lacks_quota, stored.over_quota_time.as_ref(), now),
+        ..observed.record(stored, now)
     }
 }
 
@@ -216,7 +243,9 @@ mod tests {
             conditions: vec![PROGRESSING, NOT_DEGRADED],
             ..StatusSummary::default()
         };
-        let conditions = build_status(&lws, &starting, true, NOW).status.conditions;
+        let conditions = build_status(&lws, &starting, true, &Timers::new(NOW))
+            .status
+            .conditions;
         assert_eq!(conditions[0].last_transition_time.0, NOW);
         assert_eq!(conditions[0].observed_generation, Some(3));
     }

@@ -5,23 +5,26 @@
 //! also restores the old template. The new template is written again after the next scale-up.
 // Test: `stopped_rollout_keeps_the_old_template_through_0_replicas`.
 
-use jiff::Timestamp;
 use lws_api::names::label;
 
 use super::NewGroups;
 use super::cause::StopCause;
 use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::model::Kind;
+use crate::model::Timers;
 
 /// If a paused or stalled rollout is at 0 replicas or being scaled to 0, returns the key of the old
 /// revision to keep and why the rollout is stopped.
-pub(crate) fn decide<'a>(context: &LwsContext<'a>, now: Timestamp) -> Option<(&'a str, StopCause)> {
+pub(crate) fn decide<'a>(
+    context: &LwsContext<'a>,
+    timers: &Timers,
+) -> Option<(&'a str, StopCause)> {
     let key = revision_to_keep(context).filter(|key| *key != context.revision.key)?;
     let no_groups = NewGroups {
         requested: 0,
         available: 0,
     };
-    Some((key, StopCause::assess(context, no_groups, now)?))
+    Some((key, StopCause::assess(context, no_groups, timers)?))
 }
 
 /// Returns the key of the revision from which a scale-up from 0 replicas creates groups. Returns

@@ -5,16 +5,13 @@
 //! usual, and the rollout planners do not need to know the reason. The stored spec never changes.
 
 use std::sync::Arc;
-use std::time::Duration;
-
-use jiff::Timestamp;
 
 use super::template_check::{self, with_previous_template, with_template_of};
 use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::leaderworkerset::stop::cause::StopCause;
 use crate::controllers::leaderworkerset::stop::old_template;
-use crate::status::conditions::{STALLED, find_true};
+use crate::model::Timers;
 use crate::status::template_check::Rejection;
 
 /// Which template a reconcile applies, and why. If several variants apply, the first wins.
@@ -30,11 +27,7 @@ pub(crate) enum TemplateSource {
     Stable,
     /// The previous template, because the rollout waits until a group that is being evicted has a
     /// replacement.
-    PreviousDuringEviction {
-        /// The delay after which the rollout may stop waiting for the eviction, even if no object
-        /// changes.
-        recheck_after: Duration,
-    },
+    PreviousDuringEviction,
     /// The previous template, because the API server rejected the new template in a dry run.
     PreviousBecauseRejected {
         /// Whether only an edit can end the rejection, so that the dry run is not repeated.
@@ -60,7 +53,7 @@ pub(crate) struct SelectedTemplate {
 pub(crate) fn select(
     context: &LwsContext<'_>,
     rejection: Option<&Rejection>,
-    now: Timestamp,
+    timers: &Timers,
 ) -> SelectedTemplate {
     let unchanged = |source| SelectedTemplate {
         source,
@@ -70,9 +63,9 @@ pub(crate) fn select(
         // Nothing needs to be reverted, because `context` already has the running revision.
         return unchanged(TemplateSource::PreviousBecauseUnsupported);
     }
-    old_at_zero_replicas(context, now)
-        .or_else(|| stable(context, now))
-        .or_else(|| previous_during_eviction(context, now))
+    old_at_zero_replicas(context, timers)
+        .or_else(|| stable(context, timers))
+        .or_else(|| previous_during_eviction(context, timers))
         .or_else(|| previous_because_rejected(context, rejection))
         .unwrap_or(unchanged(TemplateSource::Spec))
 }
@@ -86,7 +79,7 @@ impl SelectedTemplate {
             // Ignore a pause while falling back to the last available revision. Otherwise the pause
             // would keep the failing groups from being replaced.
             TemplateSource::Stable => context.is_paused = false,
-            TemplateSource::PreviousDuringEviction { .. } => context.awaits_replacement = true,
+            TemplateSource::PreviousDuringEviction => context.awaits_replacement = true,
             _ => {}
         }
         Some(context)
@@ -108,8 +101,8 @@ impl SelectedTemplate {
     }
 }
 
-fn old_at_zero_replicas(context: &LwsContext<'_>, now: Timestamp) -> Option<SelectedTemplate> {
-    let (key, cause) = old_template::decide(context, now)?;
+fn old_at_zero_replicas(context: &LwsContext<'_>, timers: &Timers) -> Option<SelectedTemplate> {
+    let (key, cause) = old_template::decide(context, timers)?;
     SelectedTemplate::reverted_if(
         TemplateSource::OldAtZeroReplicas(cause),
         with_template_of(context.snapshot, key)?,
@@ -120,15 +113,15 @@ fn old_at_zero_replicas(context: &LwsContext<'_>, now: Timestamp) -> Option<Sele
 /// Falls back to the template of the last available revision, if that revision needs another group
 /// while the new revision is failing. The fallback removes the failing groups, which frees their
 /// nodes and indexes. Afterwards, the rollout is tried again.
-fn stable(context: &LwsContext<'_>, now: Timestamp) -> Option<SelectedTemplate> {
+fn stable(context: &LwsContext<'_>, timers: &Timers) -> Option<SelectedTemplate> {
     let snapshot = context.snapshot;
     let stable = snapshot.stable.as_ref()?;
     // If an old group is missing, fall back only once the new revision has been failing for a
     // while, not after one failed image pull. If an eviction needs a replacement group, fall back
     // at once.
-    let is_needed = (stable.lacks_groups && stable.due_at <= now)
-        || snapshot.surge_evictions.needs_surge_group(now);
-    let has_ended = stable.ends_at.is_some_and(|time| time <= now);
+    let is_needed = (stable.lacks_groups && timers.has_passed(stable.due_at))
+        || snapshot.surge_evictions.needs_surge_group(timers);
+    let has_ended = timers.has_passed(stable.ends_at);
     if stable.target != context.revision.key || !is_needed || has_ended {
         return None;
     }
@@ -140,15 +133,17 @@ fn stable(context: &LwsContext<'_>, now: Timestamp) -> Option<SelectedTemplate> 
     })
 }
 
-fn previous_during_eviction(context: &LwsContext<'_>, now: Timestamp) -> Option<SelectedTemplate> {
+fn previous_during_eviction(context: &LwsContext<'_>, timers: &Timers) -> Option<SelectedTemplate> {
     if !context.revision.template_changed {
         return None;
     }
     let snapshot = context.snapshot;
-    let is_stalled = find_true(&context.lws.status.conditions, STALLED).is_some();
-    let recheck_after = snapshot.surge_evictions.rollout_wait(is_stalled, now)?;
+    let is_stalled = context.lws.status.record.phase.is_stalled();
+    if !snapshot.surge_evictions.delays_rollout(is_stalled, timers) {
+        return None;
+    }
     SelectedTemplate::reverted_if(
-        TemplateSource::PreviousDuringEviction { recheck_after },
+        TemplateSource::PreviousDuringEviction,
         with_previous_template(snapshot)?,
         |previous| !previous.revision.template_changed,
     )

@@ -8,7 +8,6 @@
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use jiff::Timestamp;
 use lws_api::names::label;
 use lws_api::packed::Packed;
 use serde_json::{Value, json};
@@ -23,6 +22,7 @@ use crate::controllers::leaderworkerset::leader_workload::{
     LeaderWorkload, TemplateHashes, includes,
 };
 use crate::controllers::stored_revisions;
+use crate::model::Timers;
 use crate::model::state;
 use crate::plan::Purpose;
 use crate::plan::metadata_patch::MetadataPatch;
@@ -49,7 +49,7 @@ pub(crate) enum TemplateWrite {
 impl TemplateWrite {
     /// Decides what the next write does to the stored pod template. `desired` is the template for
     /// the current revision.
-    pub fn decide(context: &LwsContext<'_>, desired: &Value, now: Timestamp) -> Self {
+    pub fn decide(context: &LwsContext<'_>, desired: &Value, timers: &Timers) -> Self {
         let Some(workload) = context.workload.owned() else {
             return Self::Replace;
         };
@@ -69,7 +69,7 @@ impl TemplateWrite {
             stored: stored_hash(context, workload),
         };
         let is_settled = context.snapshot.settled_templates == Some(hashes)
-            && !mutated_write::is_retry_due(context, now);
+            && !mutated_write::is_retry_due(context, timers);
         if !is_settled {
             let stored = &packed.unpack();
             if context.revision.template_changed

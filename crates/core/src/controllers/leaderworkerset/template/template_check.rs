@@ -43,7 +43,13 @@ pub(crate) fn known_rejection(context: &LwsContext<'_>) -> Option<Rejection> {
     }
     let (meta, status) = (&context.lws.meta, &context.lws.status);
     let failure = status.dry_run_failure.as_ref();
-    template_check::recorded(meta, &status.conditions, failure, &context.revision.key)
+    template_check::recorded(
+        status.record.phase,
+        failure,
+        &context.revision.key,
+        &status.conditions,
+    )
+    .filter(|_| status.observed_generation == meta.generation)
 }
 
 /// Adds the server-side dry runs of the template to `plan`. If one fails, all later steps are

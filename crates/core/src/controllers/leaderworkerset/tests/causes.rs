@@ -17,7 +17,7 @@ use crate::model::{Deployment, Kind, Pod};
 use crate::resources::leader_deployment::{DeploymentParameters, leader_deployment};
 use crate::resources::leader_template::LeaderTemplate;
 use crate::resources::service::shared_service;
-use crate::status::conditions::{find, has_been_available};
+use crate::status::conditions::find;
 use crate::testing::{
     Builder, CacheExt, at, decode, demo, key, leader, node, parse_conditions, worker, worker_sts,
 };
@@ -171,10 +171,7 @@ fn reason_tells_the_causes_apart_at_the_first_start_and_in_an_outage() {
             set.assert_reports("NodeLost", "not ready: lost");
 
             let lws = set.cache.lws(&key("demo")).unwrap();
-            assert_eq!(
-                has_been_available(&lws.status.conditions),
-                !stored.is_empty()
-            );
+            assert_eq!(lws.status.record.has_been_available(), !stored.is_empty());
         });
     }
 }
@@ -381,7 +378,9 @@ fn missing_claim_or_template_is_named_after_an_ordinary_wait() {
             let pod = set.pod(0, 1).spec(claims);
             set.put(pod.clone());
             let snapshot = observe(&key("demo"), &set.cache).unwrap();
-            let delay = reconcile_at(&snapshot, 4, |_| None).plan.plan.requeue_after;
+            let delay = reconcile_at(&snapshot, 4, |_| None)
+                .status_plan
+                .requeue_after;
             assert_eq!(delay.map(|it| it.as_secs()), Some(6));
             assert!(set.report_with(4, |_| {}).unwrap().starts_with("Starting"));
             set.assert_reports("Unschedulable", &format!("{kind} gpus exists"));

@@ -294,7 +294,8 @@ fn stuck_pod_is_named_a_minute_after_its_deadline_and_warned_of_once() {
         };
         let mut snapshot = unavailable(&[]);
         snapshot.stuck_pods = overdue_by(59);
-        assert_eq!(snapshot.stuck_pods.requeue_after(NOW).unwrap().as_secs(), 1);
+        let delay = reconcile(&snapshot).status_plan.requeue_after;
+        assert_eq!(delay.unwrap().as_secs(), 1);
         assert_eq!(reconcile(&snapshot).condition("PodsStuck"), None);
 
         snapshot.stuck_pods = overdue_by(60);

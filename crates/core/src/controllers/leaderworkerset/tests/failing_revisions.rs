@@ -13,6 +13,7 @@ use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::controllers::leaderworkerset::stop::cause::StopCause;
 use crate::controllers::leaderworkerset::template::selection::{TemplateSource, select};
 use crate::controllers::leaderworkerset::{LwsSnapshot, observe};
+use crate::model::Timers;
 use crate::model::unsupported::Unsupported;
 use crate::model::{Lws, Pod, StatefulSet};
 use crate::policies::disruption::surge_evictions::SurgeEvictions;
@@ -95,10 +96,12 @@ fn observed_with(set: Builder<Lws>, workload: Builder<StatefulSet>, groups: &str
 }
 
 fn is_new_failing(snapshot: &LwsSnapshot, second: i64) -> bool {
-    let failing =
-        snapshot
-            .starts
-            .failing_revisions(&snapshot.lws, "new", &snapshot.failures, at(second));
+    let failing = snapshot.starts.failing_revisions(
+        &snapshot.lws,
+        "new",
+        &snapshot.failures,
+        &Timers::new(at(second)),
+    );
     failing.iter().any(|it| it.revision == "new")
 }
 
@@ -420,7 +423,8 @@ fn old_template_is_restored_for_a_surge_group_or_a_lasting_fault_until_it_fails_
         let workload = workload.annotation(annotation::SURGE_EVICTION_REPLICAS, eviction_surge);
         let snapshot = observed_with(set, workload, groups);
         let context = LwsContext::new(&snapshot).unwrap();
-        let is_restored = select(&context, None, at(second)).source == TemplateSource::Stable;
+        let is_restored =
+            select(&context, None, &Timers::new(at(second))).source == TemplateSource::Stable;
         assert_eq!(is_restored, expected, "{eviction_surge} {groups} {second}");
     }
 }
@@ -442,12 +446,7 @@ fn first_reason_that_applies_selects_the_template() {
         (Reason::Unsupported, PreviousBecauseUnsupported),
         (Reason::PausedAtZero, OldAtZeroReplicas(StopCause::Paused)),
         (Reason::FailingBesideSurgeGroup, Stable),
-        (
-            Reason::EvictionWaits,
-            PreviousDuringEviction {
-                recheck_after: secs(200),
-            },
-        ),
+        (Reason::EvictionWaits, PreviousDuringEviction),
         (
             Reason::Rejected,
             PreviousBecauseRejected { is_permanent: true },
@@ -479,7 +478,7 @@ fn first_reason_that_applies_selects_the_template() {
         select(
             &LwsContext::new(&snapshot).unwrap(),
             rejection.as_ref(),
-            NOW,
+            &Timers::new(NOW),
         )
         .source
     };

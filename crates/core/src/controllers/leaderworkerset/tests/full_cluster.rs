@@ -13,6 +13,7 @@ use crate::cache::Cache;
 use crate::controllers::leaderworkerset::ordinal::groups::sts_state;
 use crate::controllers::leaderworkerset::snapshot::shortfall::Shortfall;
 use crate::controllers::leaderworkerset::{CreateFailure, LwsSnapshot, observe};
+use crate::model::Timers;
 use crate::model::{Kind, Pod};
 use crate::plan::{Reason, Step};
 use crate::status::conditions::find_true;
@@ -109,10 +110,10 @@ fn exceeded_quota_is_timed_anew_once_a_wrong_clock_is_corrected() {
     let message = "exceeded quota: gpus".to_owned();
     snapshot.create_failure = Some(CreateFailure::new(Kind::Pod, message));
     for (seconds, expected) in [(60, NOW), (-300, NOW), (-301, at(-301))] {
-        let conditions = reconcile_at(&snapshot, seconds, |_| None).conditions();
-        let since = |kind| find_true(&conditions, kind).unwrap().last_transition_time.0;
-        assert_eq!(since("QuotaExceeded"), expected, "{seconds}");
-        assert_eq!(since("ReplicaFailure"), NOW, "{seconds}");
+        let result = reconcile_at(&snapshot, seconds, |_| None);
+        // The status is written in any case, because the message of `ReplicaFailure` is new.
+        let since = &result.status()["record"]["overQuotaTime"];
+        assert_eq!(*since, json!(expected), "{seconds}");
     }
 }
 
@@ -216,7 +217,7 @@ fn surge_lacks_capacity_only_if_its_new_groups_lack_nodes_or_quota() {
         }
         let snapshot = observe(&key("demo"), &cache).unwrap();
         let sts = snapshot.leader_sts.as_deref().unwrap();
-        let state = sts_state(&snapshot, sts, limits_for(2), "new", NOW);
+        let state = sts_state(&snapshot, sts, limits_for(2), "new", &Timers::new(NOW));
         assert_eq!(
             state.surge_lacks_capacity, expected,
             "{pod:?} {conditions:?}"
@@ -234,13 +235,14 @@ fn old_group_keeps_its_nodes_during_its_first_unready_minute() {
         cache.put(unschedulable(owned_leader(2).revision("new")));
         let snapshot = observe(&key("demo"), &cache).unwrap();
         let sts = snapshot.leader_sts.as_deref().unwrap();
-        let state = sts_state(&snapshot, sts, limits_for(2), "new", at(now));
+        let timers = Timers::new(at(now));
+        let state = sts_state(&snapshot, sts, limits_for(2), "new", &timers);
         assert_eq!(
             state.surge_lacks_capacity,
             wait.is_none(),
             "{created} {now}"
         );
-        let delay = snapshot.non_serving_groups.requeue_after(at(now));
+        let delay = timers.requeue_after();
         assert_eq!(delay.map(|it| it.as_secs()), wait);
     }
 }
@@ -256,7 +258,7 @@ fn missing_claim_of_the_surge_replaces_no_revision_that_has_been_available() {
             .status
             .ever_available_revisions = vec![was_available.to_owned()];
         let sts = snapshot.leader_sts.as_deref().unwrap();
-        let state = sts_state(&snapshot, sts, limits_for(2), "new", NOW);
+        let state = sts_state(&snapshot, sts, limits_for(2), "new", &Timers::new(NOW));
         assert_eq!(state.surge_lacks_capacity, expected, "{was_available}");
     }
 }
@@ -303,11 +305,12 @@ fn only_a_lasting_rejection_moves_a_missing_leader_to_the_new_template() {
         let mut snapshot = observe(&key("demo"), &cache).unwrap();
         let status = &mut Arc::make_mut(&mut snapshot.lws).status;
         status.ever_available_revisions = vec![was_available.to_owned()];
-        for condition in &mut status.conditions {
-            condition.message = message.to_owned();
+        if status.record.write_failure.is_some() {
+            let failure = crate::status::conditions::ConditionDetail::new("FailedCreate", message);
+            status.record.write_failure = Some(crate::status::record::write_failure(&failure));
         }
         let sts = snapshot.leader_sts.as_deref().unwrap();
-        let state = sts_state(&snapshot, sts, limits_for(2), "new", NOW);
+        let state = sts_state(&snapshot, sts, limits_for(2), "new", &Timers::new(NOW));
         assert_eq!(
             state.rejects_old_leaders, expected,
             "{groups} {conditions:?} {message}"

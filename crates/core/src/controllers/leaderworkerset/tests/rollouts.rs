@@ -12,6 +12,7 @@ use super::fixture::{Replicas, change_leader_sts, key_of, reconcile, running, tw
 use crate::controllers::leaderworkerset::LwsSnapshot;
 use crate::controllers::leaderworkerset::ordinal::groups;
 use crate::model::CompactMap;
+use crate::model::Timers;
 use crate::plan::Intent;
 use crate::resources::string_map;
 use crate::testing::{GroupLetter, NOW, cached_map, default_lws, demo, demo_with, format_groups};
@@ -204,7 +205,12 @@ pub(super) fn set_entry(map: &mut CompactMap, key: &str, value: &str) {
 
 /// Returns the letters of the two groups as the rollout sees them, with `-` for a missing one.
 fn rollout_view(snapshot: &LwsSnapshot) -> String {
-    let groups = groups::groups(snapshot, &key_of(&snapshot.lws), |_| false, NOW);
+    let groups = groups::groups(
+        snapshot,
+        &key_of(&snapshot.lws),
+        |_| false,
+        &Timers::new(NOW),
+    );
     let states = groups::states(&groups, 2);
     format_groups((0..2).map(|index| {
         let state = states.get(&index)?;
@@ -291,7 +297,12 @@ fn group_serves_only_with_a_live_leader_and_matching_workers() {
 #[test]
 fn group_that_counts_as_ready_is_not_reclaimed() {
     let snapshot = running(default_lws(), Replicas(2).partition(2), "Oo");
-    let mut groups = groups::groups(&snapshot, &key_of(&snapshot.lws), |_| false, NOW);
+    let mut groups = groups::groups(
+        &snapshot,
+        &key_of(&snapshot.lws),
+        |_| false,
+        &Timers::new(NOW),
+    );
     for group in &mut groups {
         group.must_release_capacity = true;
     }

@@ -15,15 +15,19 @@ use super::fixture::{
 use crate::cache::Cache;
 use crate::controllers::leaderworkerset::ordinal::groups::{self, OrdinalGroup};
 use crate::controllers::leaderworkerset::{CreateFailure, LwsSnapshot, observe, plan, plan_status};
+use crate::model::Timers;
 use crate::model::{Kind, Phase, Pod, StatefulSet};
 use crate::plan::outcome::{Outcome, StepResult};
 use crate::status::conditions::find_true;
-use crate::testing::{
-    CacheExt, NOW, StepExt, cached_map, default_lws, demo, parse_conditions, pod, rejecting,
-};
+use crate::testing::{CacheExt, NOW, StepExt, cached_map, default_lws, demo, pod, rejecting};
 
 fn groups_of(snapshot: &LwsSnapshot) -> Vec<OrdinalGroup> {
-    groups::groups(snapshot, &key_of(&snapshot.lws), |_| false, NOW)
+    groups::groups(
+        snapshot,
+        &key_of(&snapshot.lws),
+        |_| false,
+        &Timers::new(NOW),
+    )
 }
 
 fn exhaust(leader: &mut Arc<Pod>) {
@@ -158,15 +162,6 @@ fn lws_is_reconciling_until_available_or_stalled() {
 }
 
 #[test]
-fn lws_drops_the_old_name_of_the_surge_eviction_condition() {
-    let mut snapshot = steady_state();
-    let expected = snapshot.lws.status.conditions.clone();
-    let stored = &mut Arc::make_mut(&mut snapshot.lws).status.conditions;
-    stored.extend(parse_conditions("Moving=True"));
-    assert_eq!(reconcile(&snapshot).conditions(), expected);
-}
-
-#[test]
 fn rejected_children_are_a_replica_failure() {
     let new = super::fixture::without_children(default_lws());
     let mut ready = two_ready_groups(default_lws());
@@ -258,7 +253,7 @@ fn groups_beyond_the_replica_count_are_ignored() {
         for index in indexes {
             add_group(&mut snapshot, index, "old", true);
         }
-        let groups = groups::groups(&snapshot, "old", |_| false, NOW);
+        let groups = groups::groups(&snapshot, "old", |_| false, &Timers::new(NOW));
         let states = groups::states(&groups, 4);
         assert_eq!(states.into_keys().collect::<Vec<_>>(), expected);
     }

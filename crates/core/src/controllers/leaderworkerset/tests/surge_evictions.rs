@@ -11,6 +11,7 @@ use crate::cache::Cache;
 use crate::controllers::leaderworkerset::eviction_surge::{for_hash, ordinal_replicas};
 use crate::controllers::leaderworkerset::{LwsSnapshot, observe};
 use crate::model::Lws;
+use crate::model::Timers;
 use crate::model::numbers::unsigned;
 use crate::model::state::replacements::{self, Cause, Replacement, State};
 use crate::plan::Reason;
@@ -36,7 +37,7 @@ fn added_at(set: &Lws, cache: &Cache, now: Timestamp) -> u32 {
         GroupIdentity::Ordinal => {
             ordinal_replicas(&observed, &next).saturating_sub(observed.desired)
         }
-        GroupIdentity::Hash => for_hash(&observed, next.surge_groups, now).replicas,
+        GroupIdentity::Hash => for_hash(&observed, next.surge_groups, &Timers::new(now)).replicas,
     }
 }
 
@@ -50,7 +51,11 @@ fn hash_surge(set: Builder<Lws>, eviction_surge: u32, groups: &str) -> (u32, u32
     let set = set.hash_identity().build();
     let cache = cluster(&set, eviction_surge, groups);
     let observed = SurgeEvictions::observe(&set, &cache);
-    let next = for_hash(&observed, decided(&set, &cache, NOW).surge_groups, NOW);
+    let next = for_hash(
+        &observed,
+        decided(&set, &cache, NOW).surge_groups,
+        &Timers::new(NOW),
+    );
     let unneeded = next.unneeded.iter().map(|pod| &*pod.key().name);
     (next.replicas, next.slots, unneeded.collect())
 }

@@ -6,6 +6,7 @@ use serde_json::json;
 use crate::cache::Cache;
 use crate::controllers::leaderworkerset::{LwsSnapshot, incomplete_owners, observe};
 use crate::model::Pod;
+use crate::model::Timers;
 use crate::testing::{Builder, CacheExt, NOW, at, demo_with, leader, stateful_set, worker};
 
 const LEADER: &str = "demo-rs-aaaaa";
@@ -55,7 +56,9 @@ fn group_becomes_available_with_either_name() {
         let (snapshot, _) = group_with_worker_sts(name);
         let waiting = |seconds| {
             let now = at(seconds);
-            snapshot.availability.is_waiting(&snapshot.leaders[0], now)
+            snapshot
+                .availability
+                .is_waiting(&snapshot.leaders[0], &Timers::new(now))
         };
         assert_eq!([5, 15].map(waiting), [true, false], "{name}");
     }

@@ -143,7 +143,7 @@ fn loading_group_cannot_serve_if_it_took_the_nodes_of_an_old_role() {
     ] {
         let cache = cluster(&[("old-prefill", old), ("new-decode", decode)]);
         let pod = leader("new-prefill", 0).size(1).revision("v1").on_node("a");
-        let group = cache.members(&pod.created_at(at(130)).unready().shared());
+        let group = cache.group(&pod.created_at(at(130)).unready().shared());
         let must_release_capacity = cannot_serve(&group, new_prefill(&cache), &cache);
         assert_eq!(must_release_capacity, expected, "{case}");
     }

@@ -4,14 +4,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use jiff::Timestamp;
 use k8s_openapi::api::policy::v1::PodDisruptionBudgetSpec;
 use lws_api::leaderworkerset::DisruptionPolicy;
 use lws_api::names::label;
 
 use crate::cache::Cache;
+use crate::model::Timers;
 use crate::model::numbers::count;
-use crate::model::{GroupView, IgnoredContainers, Lws, Pod};
+use crate::model::{Health, IgnoredContainers, Lws, Pod};
 use crate::policies::disruption::budget_spec::{self, SelectedGroups, SelectedMembers, Selection};
 use crate::policies::disruption::stranded::Slices;
 use crate::resources::group_size;
@@ -72,7 +72,7 @@ impl BudgetScope {
                 };
                 let group = groups.entry((key, index)).or_insert_with(|| KeyedGroup {
                     key: key.to_owned(),
-                    ignored: IgnoredContainers::of(lws.spec.failure_policy.as_ref()),
+                    ignored: IgnoredContainers::of_set(lws),
                     ..KeyedGroup::default()
                 });
                 if cache.is_member(lws, pod) {
@@ -108,9 +108,9 @@ impl BudgetScope {
         replicas: u32,
         members: SelectedMembers,
         is_excluded: impl Fn(&KeyedGroup) -> bool,
-        now: Timestamp,
+        timers: &Timers,
     ) -> Option<PodDisruptionBudgetSpec> {
-        let released = self.slices.released(now).into_iter();
+        let released = self.slices.released(timers).into_iter();
         let released: BTreeSet<_> = released.map(|it| it.meta.label(label::GROUP_KEY)).collect();
         let is_released =
             |it: &KeyedGroup| it.listable_key().is_some_and(|it| released.contains(it));
@@ -272,11 +272,9 @@ impl KeyedGroup {
     // Tests: `group_that_waits_to_be_recreated_takes_the_disruption`,
     // `group_counts_as_whole_while_only_an_ignored_container_of_a_worker_is_down`.
     fn is_serving(&self) -> bool {
-        let pods: Vec<&Pod> = self.members.iter().map(Arc::as_ref).collect();
-        self.leader().is_some_and(|leader| {
-            let view = GroupView::of_leader(leader);
-            view.health_by_labels(&pods, &self.ignored).is_serving()
-        })
+        let pods = self.members.iter().map(Arc::as_ref);
+        self.leader()
+            .is_some_and(|leader| Health::of_pods(leader, pods, &self.ignored).is_serving())
     }
 
     /// Returns the group size that the leader was created with, or 1 if the group has no leader.

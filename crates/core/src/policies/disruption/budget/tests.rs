@@ -13,7 +13,7 @@ use crate::testing::{
 impl DisruptionBudgets {
     /// Returns the steps of [`Self::writes`].
     pub(crate) fn plan(&self, replicas: impl Fn(&str) -> Option<u32>) -> Vec<Step> {
-        self.writes(replicas, NOW)
+        self.writes(replicas, &Timers::new(NOW))
             .into_iter()
             .map(|write| self.step(write))
             .collect()

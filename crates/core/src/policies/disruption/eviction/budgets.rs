@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use lws_api::names::{ds_label, label};
 
 use crate::cache::Cache;
-use crate::model::{Health, Kind, Lws, MemberLabels, Members, Pdb, Pod, PodSelector};
+use crate::model::{Group, Health, Kind, Lws, MemberLabels, Pdb, Pod, PodSelector};
 use crate::resources::string_map;
 
 /// Which pods to evict for a request, so that the right PodDisruptionBudgets count the eviction.
@@ -65,7 +65,7 @@ impl<'a> Budgets<'a> {
     // Test: `budget_of_the_user_counts_every_eviction_of_a_worker_that_it_selects`.
     pub fn counting(
         &self,
-        group: &Members,
+        group: &Group,
         pod: &Pod,
         stored: Option<&BTreeMap<String, String>>,
         is_newly_unready: bool,

@@ -6,17 +6,15 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{ds_label, label};
+use lws_api::record::RolloutPhase;
 
-use super::{ObservedGroup, SurgeEvictions};
+use super::{EvictionGroup, SurgeEvictions};
 use crate::cache::{Cache, RoleScope};
 use crate::model::identity::parse_ordinal;
 use crate::model::numbers::{count, unsigned};
-use crate::model::{IgnoredContainers, Kind, Lws, Members, Placement, Pod, state};
+use crate::model::{Group, Kind, Lws, Pod, state};
 use crate::policies::capacity::{self, Shortages, StableRevision, has_unusable_role};
-use crate::policies::disruption::groups::{
-    is_drained, is_serving, max_unavailable, newly_unready_until,
-};
-use crate::status::conditions::{RECONCILING, STALLED, WAITING_FOR_SURGE_EVICTION, find_true};
+use crate::policies::disruption::groups::{is_drained, max_unavailable, newly_unready_until};
 
 /// The labels with which a StatefulSet gives each pod its name and its ordinal.
 const POD_NAME: &str = "statefulset.kubernetes.io/pod-name";
@@ -37,7 +35,7 @@ impl SurgeEvictions {
             .leaders_of(lws.key())
             .filter(|leader| cache.is_member(lws, leader))
             .filter(|leader| group_index(lws, leader) < Some(replicas))
-            .map(|leader| ObservedGroup::observe(leader, lws, !stored.is_empty(), cache))
+            .map(|leader| EvictionGroup::observe(leader, lws, !stored.is_empty(), cache))
             .collect();
         let is_marked = groups.iter().any(|group| group.marked_at.is_some());
         let is_beside_failed_rollout = eviction_surge > 0
@@ -69,22 +67,18 @@ impl SurgeEvictions {
     }
 }
 
-impl ObservedGroup {
+impl EvictionGroup {
     fn observe(leader: &Arc<Pod>, lws: &Lws, has_entries: bool, cache: &Cache) -> Self {
-        let members = cache.members(leader);
-        let available_at = if is_serving(lws, leader, cache) {
-            let ignored = IgnoredContainers::of(lws.spec.failure_policy.as_ref());
-            let view = cache.group_view(leader);
-            view.available_at(&members.workers, &ignored, lws.spec.min_ready_seconds)
-        } else {
-            None
-        };
+        let workers = cache.workers_of(cache.group_view(leader));
+        let members = Group::of_pods(lws, leader.clone(), workers);
+        let available_at = members
+            .available_at(lws.spec.min_ready_seconds)
+            .filter(|_| members.health().is_serving());
         let (index, placement) = (group_index(lws, leader), members.placement(lws));
         let is_absent_index =
             available_at.is_none() && index.is_some_and(|it| it < unsigned(lws.spec.replicas()));
         let is_cordoned = is_drained(&members, cache);
         Self {
-            leader: leader.clone(),
             index,
             marked_at: if is_leaving_lost_node(&members, cache) {
                 None
@@ -96,8 +90,6 @@ impl ObservedGroup {
             available_at,
             newly_unready_until: newly_unready_until(lws, &members, cache),
             placement,
-            is_placed: placement.is_scheduled(),
-            is_unschedulable: placement == Placement::Unschedulable,
             is_partially_scheduled: members.is_partially_scheduled(lws),
             has_proven_revision: available_at.is_some()
                 || lws.was_ever_available(leader.meta.label(label::REVISION)),
@@ -105,7 +97,7 @@ impl ObservedGroup {
             cannot_return_at: is_absent_index
                 .then(|| cannot_return_at(lws, leader, cache))
                 .flatten(),
-            members,
+            group: members,
         }
     }
 }
@@ -134,7 +126,7 @@ fn has_own_service(leader: &Pod, cache: &Cache) -> bool {
 /// Returns whether a terminating group has a pod on a lost node. Such a pod cannot finish
 /// terminating, so lws treats the group's eviction as finished.
 // Test: `surge_eviction_ends_if_the_drained_node_is_lost`.
-fn is_leaving_lost_node(group: &Members, cache: &Cache) -> bool {
+fn is_leaving_lost_node(group: &Group, cache: &Cache) -> bool {
     group.leader.meta.is_terminating() && group.pods().any(|pod| cache.lost_node_of(pod).is_some())
 }
 
@@ -202,7 +194,7 @@ fn group_index(lws: &Lws, leader: &Pod) -> Option<u32> {
 
 /// Returns whether a group needs no further capacity: it is scheduled, or it has exceeded
 /// `maxGroupRestarts` and stays down.
-fn needs_no_capacity(lws: &Lws, group: &Members) -> bool {
+fn needs_no_capacity(lws: &Lws, group: &Group) -> bool {
     group.leader.is_exhausted() || group.placement(lws).is_scheduled()
 }
 
@@ -214,7 +206,7 @@ fn lacks_nodes(lws: &Lws, cache: &Cache) -> bool {
     let provided = cache
         .leaders_of(lws.key())
         .filter(|leader| cache.is_member(lws, leader) && group_index(lws, leader) < Some(replicas))
-        .filter(|leader| needs_no_capacity(lws, &cache.members(leader)));
+        .filter(|leader| needs_no_capacity(lws, &cache.group(leader)));
     count(provided) < desired
 }
 
@@ -230,7 +222,7 @@ fn last_rollout_step(lws: &Lws, cache: &Cache) -> Option<Timestamp> {
         cache
             .leaders_of(set.key())
             .filter(|leader| !set.is_failing(leader.meta.label(label::REVISION)))
-            .filter_map(|leader| cache.members(leader).placed_at())
+            .filter_map(|leader| cache.group(leader).placed_at())
     });
     steps.max()
 }
@@ -242,14 +234,13 @@ fn is_parent_rolling(lws: &Lws, cache: &Cache) -> bool {
     let Some((ds, _)) = RoleScope::of(lws, cache).role else {
         return false;
     };
-    let conditions = &ds.status.conditions;
-    if find_true(conditions, RECONCILING).is_some_and(|it| it.reason == WAITING_FOR_SURGE_EVICTION)
-    {
+    let phase = ds.status.record.phase;
+    if phase == RolloutPhase::Waiting {
         return true;
     }
     let revision = lws.meta.label(ds_label::REVISION);
     !state::is_ds_paused(&ds.meta)
-        && find_true(conditions, STALLED).is_none()
+        && !phase.is_stalled()
         && slice_of(lws, cache).any(|peer| {
             peer.spec.replicas() > 0
                 && peer.meta.label(ds_label::REVISION) != revision

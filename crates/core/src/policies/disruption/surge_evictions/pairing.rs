@@ -9,15 +9,15 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use jiff::Timestamp;
 use lws_api::leaderworkerset::GroupIdentity;
 
-use super::queue::after;
-use super::{ObservedGroup, SurgeEvictions};
+use super::{EvictionGroup, SurgeEvictions};
+use crate::model::Timers;
 use crate::model::clock;
 use crate::model::numbers::count;
 use crate::model::state::replacements::{Cause, MAX_ENTRIES, Replacement, State};
 
 /// How far a rollout restricts the surge groups that a set may run for its replacements.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RolloutPhase {
+pub(crate) enum RolloutRestriction {
     /// There is no rollout, or it is stopped. The set may add groups of a revision that serves.
     AtRest,
     /// An Ordinal rollout has updated every group, but only its surge groups keep the set
@@ -33,7 +33,7 @@ pub(crate) enum RolloutPhase {
 /// The facts about a set's rollout that its replacements depend on.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RolloutFacts {
-    pub phase: RolloutPhase,
+    pub phase: RolloutRestriction,
     pub max_surge: u32,
     /// How many groups above `spec.replicas` belong to a stopped rollout.
     pub surge_groups: u32,
@@ -50,23 +50,23 @@ pub(crate) struct Pair {
 
 impl SurgeEvictions {
     /// Returns the groups that need a replacement, each with the group that replaces it.
-    pub(crate) fn pair(&self, rollout: RolloutFacts, now: Timestamp) -> Vec<Pair> {
-        let evictions = self.evictions(now);
-        if rollout.phase == RolloutPhase::Active {
+    pub(crate) fn pair(&self, rollout: RolloutFacts, timers: &Timers) -> Vec<Pair> {
+        let evictions = self.evictions(timers);
+        if rollout.phase == RolloutRestriction::Active {
             let waiting = evictions.into_iter();
             return Vec::from_iter(waiting.map(|it| refuse(it, State::WaitingForRollout)));
         }
         let mut pairing = Pairing {
             set: self,
-            surge_groups: self.surge_groups(rollout, now),
+            surge_groups: self.surge_groups(rollout, timers),
             next_index: self.desired.saturating_add(rollout.surge_groups),
             rollout,
             pairs: Vec::new(),
-            now,
+            timers,
         };
         // A group that is down needs a surge group more than one that still serves.
         let (recorded, others): (Vec<_>, Vec<_>) = self
-            .absent_indexes(rollout.phase, now)
+            .absent_indexes(rollout.phase, timers)
             .into_iter()
             .partition(|it| it.cause != Cause::Recreation || self.entry(&it.group).is_some());
         pairing.add_indexes(recorded);
@@ -94,12 +94,12 @@ impl SurgeEvictions {
 
     /// Returns an entry for each group that a client waits to evict, oldest request first. A
     /// canceled drain comes last, so that another eviction can take over its surge group.
-    fn evictions(&self, now: Timestamp) -> Vec<Replacement> {
+    fn evictions(&self, timers: &Timers) -> Vec<Replacement> {
         let mut entries = Vec::new();
-        for group in self.marked(now) {
+        for group in self.marked(timers) {
             // An Ordinal group that is terminating continues as an absent index.
             if group.index.is_none() || !group.leader.meta.is_terminating() {
-                let entry = self.continued(group.name(), Cause::Eviction, now);
+                let entry = self.continued(group.name(), Cause::Eviction, timers.now);
                 entries.push((group.has_drain_ended, entry));
             }
         }
@@ -108,8 +108,9 @@ impl SurgeEvictions {
     }
 
     /// Returns an entry for each Ordinal group that a surge group could stand in for.
-    fn absent_indexes(&self, phase: RolloutPhase, now: Timestamp) -> Vec<Replacement> {
-        let has_surge_groups = self.eviction_surge > 0 || phase == RolloutPhase::LacksCapacity;
+    fn absent_indexes(&self, phase: RolloutRestriction, timers: &Timers) -> Vec<Replacement> {
+        let has_surge_groups =
+            self.eviction_surge > 0 || phase == RolloutRestriction::LacksCapacity;
         let mut names = BTreeSet::from_iter(self.groups.iter().map(|it| it.name().to_owned()));
         names.extend(self.stored.keys().cloned());
         // Include the indexes without a leader, which are about to be created. Each surge group can
@@ -130,11 +131,11 @@ impl SurgeEvictions {
                 // Test: `index_on_a_cordoned_node_does_not_replace_its_surge_group`.
                 let has_returned_to_drain =
                     it.is_cordoned && stored.is_some_and(|it| it.cause != Cause::Eviction);
-                !self.is_marked(it, now) && (!it.is_available(now) || has_returned_to_drain)
+                !self.is_marked(it, timers) && (!it.is_available(timers) || has_returned_to_drain)
             });
-            let cause = if group.is_some_and(|it| self.cannot_return(it, now)) {
+            let cause = if group.is_some_and(|it| self.cannot_return(it, timers)) {
                 Cause::StuckPod
-            } else if stored.map_or(phase == RolloutPhase::LacksCapacity, |it| {
+            } else if stored.map_or(phase == RolloutRestriction::LacksCapacity, |it| {
                 it.cause == Cause::Rollout
             }) {
                 Cause::Rollout
@@ -142,7 +143,7 @@ impl SurgeEvictions {
                 Cause::Recreation
             };
             if is_absent && (has_surge_groups || stored.is_some() || cause == Cause::StuckPod) {
-                entries.push(self.continued(&name, cause, now));
+                entries.push(self.continued(&name, cause, timers.now));
             }
         }
         entries.sort_by_key(|entry| entry.since);
@@ -150,17 +151,17 @@ impl SurgeEvictions {
     }
 
     /// Returns the existing groups beyond `spec.replicas`, the most useful first.
-    fn surge_groups(&self, rollout: RolloutFacts, now: Timestamp) -> VecDeque<&ObservedGroup> {
+    fn surge_groups(&self, rollout: RolloutFacts, timers: &Timers) -> VecDeque<&EvictionGroup> {
         // A group of a stopped rollout replaces nothing until its revision is known to work.
         // Test: `surge_group_of_a_stopped_rollout_replaces_a_group_only_if_its_revision_serves`.
         // Nor does a group that cannot start keep its nodes from a rollout, which may be the fix.
         // Test: `fix_replaces_a_surge_group_that_cannot_start`.
-        let cannot_start = rollout.phase == RolloutPhase::Pending
-            && self.given_up_at().is_some_and(|time| time <= now);
+        let cannot_start =
+            rollout.phase == RolloutRestriction::Pending && timers.has_passed(self.given_up_at());
         let live = self.groups.iter().filter(|it| {
             !it.leader.meta.is_terminating()
                 && !it.leader.is_terminal()
-                && (!cannot_start || it.may_serve(now))
+                && (!cannot_start || it.may_serve(timers))
                 && (rollout.surge_groups == 0 || it.has_proven_revision)
         });
         let mut groups = Vec::from_iter(live);
@@ -170,7 +171,7 @@ impl SurgeEvictions {
             // youngest.
             GroupIdentity::Hash => {
                 let waiting = self
-                    .marked(now)
+                    .marked(timers)
                     .filter(|it| !it.leader.meta.is_terminating());
                 let recorded = BTreeSet::from_iter(
                     waiting.filter_map(|it| self.entry(it.name())?.replacement.as_deref()),
@@ -198,7 +199,14 @@ impl SurgeEvictions {
                 groups.truncate(usize::try_from(surplus).unwrap_or(usize::MAX));
             }
         }
-        groups.sort_by_key(|it| (!it.may_serve(now), !it.is_placed, it.is_cordoned, it.index));
+        groups.sort_by_key(|it| {
+            (
+                !it.may_serve(timers),
+                !it.is_placed(),
+                it.is_cordoned,
+                it.index,
+            )
+        });
         groups.into()
     }
 }
@@ -208,11 +216,11 @@ struct Pairing<'a> {
     set: &'a SurgeEvictions,
     rollout: RolloutFacts,
     /// The surge groups that no entry has taken yet.
-    surge_groups: VecDeque<&'a ObservedGroup>,
+    surge_groups: VecDeque<&'a EvictionGroup>,
     /// The lowest Ordinal index that a new surge group could have.
     next_index: u32,
     pairs: Vec<Pair>,
-    now: Timestamp,
+    timers: &'a Timers,
 }
 
 impl Pairing<'_> {
@@ -236,17 +244,17 @@ impl Pairing<'_> {
 
     /// Returns whether `surge_group` stays in place of the absent index of `entry`.
     // Test: `ordinal_surge_group_stays_while_it_serves_or_the_index_may_still_start`.
-    fn should_stand_in(&self, surge_group: &ObservedGroup, entry: &Replacement) -> bool {
+    fn should_stand_in(&self, surge_group: &EvictionGroup, entry: &Replacement) -> bool {
         let index = self.set.group(&entry.group);
-        if index.is_some_and(|it| it.is_available(self.now)) {
-            return surge_group.is_available(self.now) && !surge_group.is_cordoned;
+        if index.is_some_and(|it| it.is_available(self.timers)) {
+            return surge_group.is_available(self.timers) && !surge_group.is_cordoned;
         }
         // A surge group that does not serve may occupy the nodes that the index lacks. So it is
         // removed once neither has served for a whole wait.
-        let is_late =
-            entry.state != State::WaitingForTurn && after(entry.since, self.set.wait) <= self.now;
-        surge_group.may_serve(self.now)
-            || (surge_group.is_placed && (!is_late || index.is_some_and(|it| it.is_placed)))
+        let is_late = entry.state != State::WaitingForTurn
+            && self.timers.has_expired(entry.since, self.set.wait);
+        surge_group.may_serve(self.timers)
+            || (surge_group.is_placed() && (!is_late || index.is_some_and(|it| it.is_placed())))
     }
 
     /// Pairs each group that a client waits to evict with its replacement.
@@ -279,7 +287,7 @@ impl Pairing<'_> {
                 self.pairs.push(accept(entry));
                 continue;
             }
-            let is_scheduled = self.surge_groups.front().is_some_and(|it| it.is_placed);
+            let is_scheduled = self.surge_groups.front().is_some_and(|it| it.is_placed());
             match self.obstacle(group, &entry, started) {
                 Some(state) if !is_scheduled => self.pairs.push(refuse(entry, state)),
                 Some(_) | None => {
@@ -299,7 +307,7 @@ impl Pairing<'_> {
     fn any_index(&self) -> String {
         let groups = self.set.groups.iter();
         let regular = groups.filter(|it| it.index < Some(self.set.desired));
-        let chosen = regular.min_by_key(|it| (it.is_available(self.now), it.is_cordoned));
+        let chosen = regular.min_by_key(|it| (it.is_available(self.timers), it.is_cordoned));
         chosen.map_or_else(|| self.set.leader_name(0), |it| it.name().to_owned())
     }
 
@@ -308,19 +316,19 @@ impl Pairing<'_> {
     /// PodDisruptionBudget. `started` counts the evictions that have one.
     // Tests: `pending_surge_group_ends_with_its_drain`,
     // `unscheduled_surge_group_is_requested_only_while_its_eviction_waits_and_others_are_scheduled`.
-    fn obstacle(&self, group: &ObservedGroup, entry: &Replacement, started: u32) -> Option<State> {
+    fn obstacle(&self, group: &EvictionGroup, entry: &Replacement, started: u32) -> Option<State> {
         let set = self.set;
         // If the policy allows no unavailable group, only a surge group can end the drain.
         let is_waiting = set.depends_on_surge_group
             || entry.state == State::Canceled
-            || entry.wait_end(set.wait) > self.now;
+            || self.timers.is_before(entry.wait_end(set.wait));
         let has_returning_index = self
             .pairs
             .first()
             .is_some_and(|it| it.entry.cause != Cause::Eviction);
         if group.has_drain_ended {
             Some(State::Canceled)
-        } else if self.rollout.phase == RolloutPhase::Pending {
+        } else if self.rollout.phase == RolloutRestriction::Pending {
             Some(State::WaitingForRollout)
         } else if !is_waiting || set.lacks_nodes || set.desired == 0 {
             Some(State::WaitingForNodes)
@@ -349,13 +357,13 @@ impl Pairing<'_> {
         // A StatefulSet runs every index below its highest. So prefer a lower index that has no
         // group to a higher one that is not scheduled either.
         let next = self.surge_groups.front();
-        if next.is_some_and(|it| it.is_placed || it.index < Some(self.next_index)) {
+        if next.is_some_and(|it| it.is_placed() || it.index < Some(self.next_index)) {
             return self.surge_groups.pop_front().map(|it| it.name().to_owned());
         }
         loop {
             let name = set.leader_name(self.next_index);
             self.next_index = self.next_index.checked_add(1)?;
-            if !set.group(&name).is_some_and(|it| it.is_placed) {
+            if !set.group(&name).is_some_and(|it| it.is_placed()) {
                 self.surge_groups.retain(|it| it.name() != name);
                 return Some(name);
             }

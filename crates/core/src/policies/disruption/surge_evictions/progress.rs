@@ -2,16 +2,15 @@
 //! [extra group](Replacement::extra_group) may occupy nodes.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::SignedDuration;
 
 use super::pairing::Pair;
 use super::queue::{Queue, after, changed_at, settled};
-use super::{ObservedGroup, SurgeEvictions};
-use crate::model::availability::until_next;
+use super::{EvictionGroup, SurgeEvictions};
+use crate::model::Timers;
 use crate::model::state::replacements::{Cause, Milestone, Replacement, State};
-use crate::model::{Members, Placement};
+use crate::model::{Group, Placement};
 
 /// The longest time between two attempts of a returning index that does not fit.
 const MAX_RETRY_DELAY: SignedDuration = SignedDuration::from_hours(1);
@@ -26,64 +25,58 @@ pub(crate) struct Replacements {
     /// The extra groups that keep their scheduling gate, by the name of the leader.
     pub gated: BTreeMap<String, State>,
     /// The extra groups to delete, so that they release their nodes.
-    pub releases: Vec<Members>,
-    /// The delay until a decision may change although no object does.
-    pub requeue_after: Option<Duration>,
+    pub releases: Vec<Group>,
 }
 
 impl SurgeEvictions {
     /// Updates the state of each pair.
-    pub(crate) fn advance(&self, pairs: Vec<Pair>, queue: &Queue, now: Timestamp) -> Replacements {
+    pub(crate) fn advance(&self, pairs: Vec<Pair>, queue: &Queue, timers: &Timers) -> Replacements {
         let mut next = Replacements::default();
-        let mut timers = Vec::new();
         for Pair { mut entry, refused } in pairs {
             let previous = entry.state;
             let is_eviction = entry.cause == Cause::Eviction;
             next.surge_groups += u32::from(is_eviction && refused.is_none());
             entry.state = match refused {
                 Some(state) => state,
-                None if is_eviction || self.has_stand_in(&entry, now) => State::Starting,
+                None if is_eviction || self.has_stand_in(&entry, timers) => State::Starting,
                 None => State::Needed,
             };
             let extra = entry.extra_group().and_then(|name| self.group(name));
             if entry.state == State::Starting && refused.is_none() {
-                entry.state = self.state_of(extra, &entry, now);
+                entry.state = self.state_of(extra, &entry, timers);
             }
             // Without `waitForReplacementSeconds`, only the surge group that still serves is left.
             if let Some(extra) = extra
                 && !self.wait.is_zero()
             {
                 if entry.state == State::Starting && extra.leader.is_gated() {
-                    entry.state = self.start(&mut entry, extra, queue, now);
+                    entry.state = self.start(&mut entry, extra, queue, timers);
                     if entry.state != State::Starting {
                         next.gated.insert(extra.name().to_owned(), entry.state);
                     }
                 } else if may_release(&entry, extra) {
                     next.releases
-                        .extend(release(&mut entry, extra, self, queue, now));
-                    timers.extend(changed_at(&extra.members).map(settled));
+                        .extend(release(&mut entry, extra, self, queue, timers));
                 }
-                if extra.is_unschedulable && entry.empty_nodes.is_none() {
+                if extra.is_unschedulable() && entry.empty_nodes.is_none() {
                     entry.fits |= queue.fits(&entry);
-                    if is_eviction && queue.is_behind_a_load(&entry, now) {
+                    if is_eviction && queue.is_behind_a_load(&entry, timers) {
                         entry.state = State::WaitingForTurn;
                     }
                 }
             }
-            self.record_progress(&mut entry, previous, extra, queue, now);
-            timers.push(entry.wait_end(self.wait));
+            self.record_progress(&mut entry, previous, extra, queue, timers);
             next.entries.push(entry);
         }
-        next.requeue_after = until_next(timers, now);
         next
     }
 
     /// Returns whether the surge group of an absent index does all that the index would do, or is
     /// loading in order to do so.
     // Test: `index_starts_at_once_unless_its_surge_group_can_stand_in`.
-    fn has_stand_in(&self, entry: &Replacement, now: Timestamp) -> bool {
+    fn has_stand_in(&self, entry: &Replacement, timers: &Timers) -> bool {
         let surge_group = entry.replacement.as_deref().and_then(|it| self.group(it));
-        surge_group.is_some_and(|it| it.is_placed && !self.is_marked(it, now))
+        surge_group.is_some_and(|it| it.is_placed() && !self.is_marked(it, timers))
             && !self
                 .group(&entry.group)
                 .is_some_and(|it| it.has_own_service)
@@ -92,9 +85,9 @@ impl SurgeEvictions {
     /// Returns what the pods of an extra group show it to be waiting for.
     fn state_of(
         &self,
-        extra: Option<&ObservedGroup>,
+        extra: Option<&EvictionGroup>,
         entry: &Replacement,
-        now: Timestamp,
+        timers: &Timers,
     ) -> State {
         let Some(extra) = extra else {
             return if self.exceeds_quota {
@@ -104,8 +97,8 @@ impl SurgeEvictions {
             };
         };
         match extra.placement {
-            _ if self.can_replace(extra, entry, now) => State::Available,
-            _ if entry.is_returning() && extra.is_available(now) => State::WaitingForDrain,
+            _ if self.can_replace(extra, entry, timers) => State::Available,
+            _ if entry.is_returning() && extra.is_available(timers) => State::WaitingForDrain,
             Placement::Placed | Placement::AwaitingLeader => State::Loading,
             Placement::Ended | Placement::Gated | Placement::Scheduling => State::Starting,
             Placement::OverQuota => State::WaitingForQuota,
@@ -119,9 +112,9 @@ impl SurgeEvictions {
     fn start(
         &self,
         entry: &mut Replacement,
-        extra: &ObservedGroup,
+        extra: &EvictionGroup,
         queue: &Queue,
-        now: Timestamp,
+        timers: &Timers,
     ) -> State {
         if let (Some(released), Some(empty_nodes)) = (entry.release_time, entry.empty_nodes) {
             // lws does not see the pods of other workloads leave, so the index also tries again
@@ -129,15 +122,15 @@ impl SurgeEvictions {
             // Test: `index_that_does_not_fit_holds_no_node_and_tries_again`.
             let waited = released.duration_since(entry.since);
             let retry_at = after(released, waited.max(self.wait).min(MAX_RETRY_DELAY));
-            if queue.empty_nodes <= empty_nodes && now < retry_at {
+            if queue.empty_nodes <= empty_nodes && timers.is_before(retry_at) {
                 return State::WaitingForNodes;
             }
             entry.empty_nodes = None;
-            entry.progress_time = now;
+            entry.progress_time = timers.now;
         }
-        if queue.must_wait(entry, extra.leader.priority, now) {
+        if queue.must_wait(entry, extra.leader.priority, timers) {
             State::WaitingForTurn
-        } else if is_releasing(entry, now) {
+        } else if is_releasing(entry, timers) {
             State::WaitingForNodes
         } else {
             State::Starting
@@ -150,9 +143,9 @@ impl SurgeEvictions {
         &self,
         entry: &mut Replacement,
         previous: State,
-        extra: Option<&ObservedGroup>,
+        extra: Option<&EvictionGroup>,
         queue: &Queue,
-        now: Timestamp,
+        timers: &Timers,
     ) {
         // A Hash entry may already name the successor of a replacement that was evicted.
         let recorded = self.entry(&entry.group).and_then(Replacement::extra_group);
@@ -180,13 +173,13 @@ impl SurgeEvictions {
         let has_got_turn = match (previous, entry.state) {
             (State::WaitingForTurn | State::WaitingForRollout, State::Starting) => !is_scheduled,
             (State::WaitingForTurn, State::WaitingForNodes) => {
-                !is_scheduled && extra.is_some_and(|it| it.is_unschedulable)
+                !is_scheduled && extra.is_some_and(|it| it.is_unschedulable())
             }
             // The drain was canceled, or has begun again.
             (previous, state) => (previous == State::Canceled) != (state == State::Canceled),
         };
         if is_evicted || has_advanced || has_got_turn {
-            entry.progress_time = now;
+            entry.progress_time = timers.now;
         }
         let of_others = match (entry.cause, entry.state) {
             // The rollout of a large set can take hours, so only its first steps count.
@@ -199,7 +192,7 @@ impl SurgeEvictions {
             (_, State::WaitingForTurn) => queue.last_progress(entry),
             _ => None,
         };
-        if let Some(time) = of_others.filter(|it| *it <= now) {
+        if let Some(time) = of_others.filter(|it| *it <= timers.now) {
             entry.progress_time = entry.progress_time.max(time);
         }
     }
@@ -207,11 +200,12 @@ impl SurgeEvictions {
 
 /// Returns whether an extra group occupies or requests nodes that it may have to release. A
 /// replacement keeps its nodes once it is scheduled, but a returning index only once it serves.
-fn may_release(entry: &Replacement, extra: &ObservedGroup) -> bool {
-    let is_starting = extra.is_unschedulable || (extra.is_placed && extra.available_at.is_none());
+fn may_release(entry: &Replacement, extra: &EvictionGroup) -> bool {
+    let is_starting =
+        extra.is_unschedulable() || (extra.is_placed() && extra.available_at.is_none());
     (extra.is_partially_scheduled || (entry.is_returning() && is_starting))
         && extra.newly_unready_until.is_none()
-        && extra.members.may_be_recreated_for_capacity()
+        && extra.group.may_be_recreated_for_capacity()
 }
 
 /// Decides whether an extra group releases its nodes. The decision is stored first, and the group
@@ -219,13 +213,13 @@ fn may_release(entry: &Replacement, extra: &ObservedGroup) -> bool {
 /// take the nodes back.
 fn release(
     entry: &mut Replacement,
-    extra: &ObservedGroup,
+    extra: &EvictionGroup,
     set: &SurgeEvictions,
     queue: &Queue,
-    now: Timestamp,
-) -> Option<Members> {
-    if is_releasing(entry, now) {
-        return Some(extra.members.clone());
+    timers: &Timers,
+) -> Option<Group> {
+    if is_releasing(entry, timers) {
+        return Some(extra.group.clone());
     }
     // The surge group serves, so a returning index that does not fit has no reason to hold nodes,
     // or to take those of the next group that restarts. Its pods first stay pending for long enough
@@ -233,15 +227,15 @@ fn release(
     // after another, so the index keeps those that it gets.
     // Test: `stalled_surge_is_reclaimed_for_the_drained_group`.
     let does_not_fit = entry.is_returning()
-        && (extra.is_partially_scheduled || extra.is_unschedulable)
+        && (extra.is_partially_scheduled || extra.is_unschedulable())
         && extra.placement != Placement::Preempting
-        && !(entry.fits && now < entry.wait_end(set.wait))
+        && !(entry.fits && timers.is_before(entry.wait_end(set.wait)))
         && !set.is_beside_failed_rollout
-        && changed_at(&extra.members).is_some_and(|it| settled(it) <= now);
-    if queue.is_in_the_way(entry, &extra.members, now) {
-        entry.release_time = Some(now);
+        && timers.has_passed(changed_at(&extra.group).map(settled));
+    if queue.is_in_the_way(entry, &extra.group, timers) {
+        entry.release_time = Some(timers.now);
     } else if does_not_fit {
-        entry.release_time = Some(now);
+        entry.release_time = Some(timers.now);
         (entry.fits, entry.empty_nodes) = (false, Some(queue.empty_nodes));
     }
     None
@@ -249,8 +243,8 @@ fn release(
 
 /// Returns whether the extra group of `entry` has just had to release its nodes, and the scheduler
 /// may not have reused them yet.
-fn is_releasing(entry: &Replacement, now: Timestamp) -> bool {
+fn is_releasing(entry: &Replacement, timers: &Timers) -> bool {
     entry
         .release_time
-        .is_some_and(|it| (it..settled(it)).contains(&now))
+        .is_some_and(|it| it <= timers.now && timers.is_before(settled(it)))
 }

@@ -14,9 +14,10 @@ use jiff::{SignedDuration, Timestamp};
 use lws_api::names::label;
 
 use crate::cache::Cache;
+use crate::model::Timers;
 use crate::model::numbers::count;
 use crate::model::state::replacements::{Cause, Milestone, Replacement, State};
-use crate::model::{Lws, Members, ObjectKey, Pod};
+use crate::model::{Group, Lws, ObjectKey, Pod};
 use crate::policies::capacity::{Lack, Pool, SETTLE_TIME, Shortage, Shortages, has_served};
 use crate::resources::group_size;
 use crate::resources::requests::devices;
@@ -175,8 +176,8 @@ impl Queue {
     /// does not fit goes before no other, because it would only keep them from starting. Among
     /// equally urgent groups, one that is loading keeps its nodes.
     // Test: `replacement_that_does_not_fit_delays_no_other`.
-    fn goes_before(&self, other: &Contender, entry: &Replacement, now: Timestamp) -> bool {
-        let has_turn = other.entry.fits && now < self.turn_end(other);
+    fn goes_before(&self, other: &Contender, entry: &Replacement, timers: &Timers) -> bool {
+        let has_turn = other.entry.fits && timers.is_before(self.turn_end(other));
         let fits = match other.urgency {
             Urgency::Lacking => other.needed <= self.spare().saturating_add(other.occupied),
             Urgency::Replacement | Urgency::Returning => other.entry.fits,
@@ -186,7 +187,7 @@ impl Queue {
         } else if other.urgency != Urgency::of(entry) {
             other.urgency < Urgency::of(entry) && fits
         } else {
-            let has_own_turn = entry.fits && now < entry.wait_end(self.wait);
+            let has_own_turn = entry.fits && timers.is_before(entry.wait_end(self.wait));
             let is_first = !has_own_turn || self.is_older(other, entry);
             has_turn && is_first && entry.state != State::Loading
         }
@@ -198,21 +199,22 @@ impl Queue {
     /// node is free, all replacements start, so that a node autoscaler sees their pods. A returning
     /// index waits for every group that is ahead and wants nodes.
     // Test: `extra_groups_start_in_the_order_of_their_urgency`.
-    pub(super) fn must_wait(&self, entry: &Replacement, priority: i32, now: Timestamp) -> bool {
+    pub(super) fn must_wait(&self, entry: &Replacement, priority: i32, timers: &Timers) -> bool {
         let is_returning = Urgency::of(entry) == Urgency::Returning;
         self.rivals(entry, priority)
-            .filter(|it| self.is_ahead(it, entry) && now < self.turn_end(it))
+            .filter(|it| self.is_ahead(it, entry) && timers.is_before(self.turn_end(it)))
             .any(|other| {
                 let is_first = is_returning || self.is_older(other, entry);
                 match other.entry.state {
                     _ if other.is_unschedulable => {
-                        is_returning || (other.occupied > 0 && self.goes_before(other, entry, now))
+                        is_returning
+                            || (other.occupied > 0 && self.goes_before(other, entry, timers))
                     }
                     State::WaitingForTurn => is_first,
                     State::Starting => {
-                        (is_first && now < settled(other.entry.progress_time))
+                        (is_first && timers.is_before(settled(other.entry.progress_time)))
                             || (is_returning && other.urgency < Urgency::Returning)
-                            || self.goes_before(other, entry, now)
+                            || self.goes_before(other, entry, timers)
                     }
                     // The group is about to be scheduled, or has just released its nodes. If it
                     // does not fit, it waits for more nodes to become empty.
@@ -225,11 +227,11 @@ impl Queue {
     /// Returns whether a replacement that is ahead of `entry` has its nodes. Once that eviction
     /// ends, with or without an available replacement, the evicted group frees nodes.
     // Test: `replacement_that_never_loads_does_not_use_up_the_wait_of_another`.
-    pub(super) fn is_behind_a_load(&self, entry: &Replacement, now: Timestamp) -> bool {
+    pub(super) fn is_behind_a_load(&self, entry: &Replacement, timers: &Timers) -> bool {
         self.others(entry).any(|it| {
             self.is_ahead(it, entry)
                 && it.entry.reached >= Milestone::Scheduled
-                && now < self.turn_end(it)
+                && timers.is_before(self.turn_end(it))
         })
     }
 
@@ -242,15 +244,15 @@ impl Queue {
     pub(super) fn is_in_the_way(
         &self,
         entry: &Replacement,
-        group: &Members,
-        now: Timestamp,
+        group: &Group,
+        timers: &Timers,
     ) -> bool {
         let last_release = entry.release_time.map(Timestamp::as_second);
         self.rivals(entry, group.leader.priority).any(|other| {
             other.is_unschedulable
                 && other.changed_at.map(Timestamp::as_second) > last_release
                 && group.pods().any(|pod| other.pool.contains(&pod.node))
-                && self.goes_before(other, entry, now)
+                && self.goes_before(other, entry, timers)
         })
     }
 
@@ -281,7 +283,7 @@ impl Observer<'_> {
             let extra = entry.extra_group().and_then(pod);
             if entry.extra_group().is_some() || entry.state == State::Starting {
                 let priority = extra.or(pod(&entry.group)).map_or(0, |it| it.priority);
-                let members = extra.map(|leader| self.cache.members(leader));
+                let members = extra.map(|leader| self.cache.group(leader));
                 contenders.push(self.contender(entry.clone(), priority, members.as_ref()));
             }
         }
@@ -324,21 +326,21 @@ impl Observer<'_> {
 
     /// Returns a group whose pods are leaving or have yet to be scheduled, if the set lacks ready
     /// groups.
-    fn restarting(&self, is_needed: impl Fn(&Pod) -> bool) -> Option<Members> {
+    fn restarting(&self, is_needed: impl Fn(&Pod) -> bool) -> Option<Group> {
         if !self.set.lacks_ready_groups() {
             return None;
         }
         let leaders = self.cache.leaders_of(self.set.key());
         leaders
             .filter(|leader| !leader.is_exhausted() && is_needed(leader))
-            .map(|leader| self.cache.members(leader))
+            .map(|leader| self.cache.group(leader))
             .find(|group| group.placement(self.set).is_in_transit())
     }
 
-    fn contender(&self, entry: Replacement, priority: i32, group: Option<&Members>) -> Contender {
+    fn contender(&self, entry: Replacement, priority: i32, group: Option<&Group>) -> Contender {
         let (leader, worker) = amounts(self.set);
         let workers = u64::from(group_size(&self.set.spec).saturating_sub(1));
-        let pods = group.into_iter().flat_map(Members::pods);
+        let pods = group.into_iter().flat_map(Group::pods);
         let shortage = group.and_then(|it| Shortage::of(it, self.set, self.cache));
         Contender {
             set: self.set.key().clone(),
@@ -374,7 +376,7 @@ fn amounts(lws: &Lws) -> (u64, u64) {
 }
 
 /// Returns when the leader of `group` was created, or one of its pods was last bound.
-pub(super) fn changed_at(group: &Members) -> Option<Timestamp> {
+pub(super) fn changed_at(group: &Group) -> Option<Timestamp> {
     let bindings = group.pods().filter_map(|pod| pod.conditions.scheduled_at());
     bindings.chain(group.leader.meta.creation_timestamp).max()
 }

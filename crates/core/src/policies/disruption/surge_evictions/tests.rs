@@ -105,10 +105,10 @@ pub(crate) fn store(cache: &mut Cache, set: &Lws, eviction_surge: u32, entries: 
 
 /// Returns what the controller decides for `set` if it has no rollout.
 pub(crate) fn decided(set: &Lws, cache: &Cache, now: Timestamp) -> Replacements {
-    decided_in(RolloutPhase::AtRest, set, cache, now)
+    decided_in(RolloutRestriction::AtRest, set, cache, now)
 }
 
-fn decided_in(phase: RolloutPhase, set: &Lws, cache: &Cache, now: Timestamp) -> Replacements {
+fn decided_in(phase: RolloutRestriction, set: &Lws, cache: &Cache, now: Timestamp) -> Replacements {
     let observed = SurgeEvictions::observe(set, cache);
     let rollout = RolloutFacts {
         phase,
@@ -116,9 +116,9 @@ fn decided_in(phase: RolloutPhase, set: &Lws, cache: &Cache, now: Timestamp) -> 
         surge_groups: 0,
     };
     observed.advance(
-        observed.pair(rollout, now),
+        observed.pair(rollout, &Timers::new(now)),
         &Queue::observe(set, cache),
-        now,
+        &Timers::new(now),
     )
 }
 
@@ -141,7 +141,7 @@ pub(crate) fn reporting(kind: &str) -> Value {
 }
 
 fn stage_of_first(set: &Lws, cache: &Cache) -> Option<SurgeEvictionStage> {
-    SurgeEvictions::observe(set, cache).stage(cache.pod(&key("demo-0")).unwrap(), NOW)
+    SurgeEvictions::observe(set, cache).stage(cache.pod(&key("demo-0")).unwrap(), &Timers::new(NOW))
 }
 
 fn waiting(seconds: i64) -> Option<SurgeEvictionStage> {
@@ -203,7 +203,7 @@ fn newly_unready_group_waits_for_a_surge_group_like_a_ready_one() {
             assert_eq!(stage_of_first(&set, &cache), expected, "{groups}");
             let first = cache.pod(&key("demo-0")).unwrap();
             assert_eq!(
-                SurgeEvictions::observe(&set, &cache).stage(first, at(120)),
+                SurgeEvictions::observe(&set, &cache).stage(first, &Timers::new(at(120))),
                 None
             );
         }
@@ -223,7 +223,7 @@ fn evicted_surge_group_is_replaced_by_its_index() {
         let set = with_surge_eviction(1).build();
         let cache = recorded(&set, 1, groups);
         let surge_group = cache.pod(&key("demo-1")).unwrap();
-        let stage = SurgeEvictions::observe(&set, &cache).stage(surge_group, NOW);
+        let stage = SurgeEvictions::observe(&set, &cache).stage(surge_group, &Timers::new(NOW));
         assert_eq!(stage, expected, "{groups}");
         assert_eq!(decided(&set, &cache, NOW).gated, [].into(), "{groups}");
     }
@@ -319,16 +319,21 @@ fn rollout_waits_only_for_a_replacement_that_is_under_way() {
             .spec(json!({"groupIdentity": identity}))
             .build();
         let observed = SurgeEvictions::observe(&set, &cluster(&set, 1, groups));
-        let wait = observed.rollout_wait(false, NOW);
-        assert_eq!(wait, expected.map(secs), "{identity} {groups}");
-        assert_eq!(observed.rollout_wait(true, NOW), None, "{groups}");
+        let timers = Timers::new(NOW);
+        let waits = observed.delays_rollout(false, &timers);
+        assert_eq!(waits, expected.is_some(), "{identity} {groups}");
+        if let Some(seconds) = expected {
+            let is_in_time = timers.requeue_after().is_some_and(|it| it <= secs(seconds));
+            assert!(is_in_time, "{identity} {groups}");
+        }
+        assert!(!observed.delays_rollout(true, &timers), "{groups}");
     }
     // An index that lacks nodes may never return.
     for (groups, waits) in [("loading ready", true), ("unschedulable ready", false)] {
         let set = with_surge_eviction(1).build();
         let observed = SurgeEvictions::observe(&set, &recorded(&set, 1, groups));
         assert_eq!(
-            observed.rollout_wait(false, NOW).is_some(),
+            observed.delays_rollout(false, &Timers::new(NOW)),
             waits,
             "{groups}"
         );
@@ -337,7 +342,7 @@ fn rollout_waits_only_for_a_replacement_that_is_under_way() {
 
 #[test]
 fn eviction_during_a_rollout_keeps_only_a_scheduled_surge_group() {
-    use RolloutPhase::{Active, Pending};
+    use RolloutRestriction::{Active, Pending};
     for (phase, groups, expected) in [
         (Pending, "ready@0", State::WaitingForRollout),
         (Pending, "ready@0 pending", State::WaitingForRollout),
@@ -361,12 +366,12 @@ fn surge_group_of_a_stopped_rollout_replaces_a_group_only_if_its_revision_serves
     let set = with_surge_eviction(1).build();
     for (groups, expected) in [("ready@0 ready", "demo-1"), ("ready@0 loading", "demo-2")] {
         let rollout = RolloutFacts {
-            phase: RolloutPhase::AtRest,
+            phase: RolloutRestriction::AtRest,
             max_surge: 1,
             surge_groups: 1,
         };
         let observed = SurgeEvictions::observe(&set, &cluster(&set, 1, groups));
-        let pairs = observed.pair(rollout, NOW);
+        let pairs = observed.pair(rollout, &Timers::new(NOW));
         assert_eq!(pairs[0].entry.replacement.as_deref(), Some(expected));
     }
 }

@@ -12,6 +12,7 @@ use crate::controllers::leaderworkerset::hash::status::{HashStatusInput, summari
 use crate::controllers::leaderworkerset::status::update::build_status;
 use crate::controllers::leaderworkerset::tests::fixture::without_children;
 use crate::model::Deployment;
+use crate::model::Timers;
 use crate::testing::{NOW, demo_with, describe_conditions, format_conditions};
 
 /// Starts a Deployment of revision `r1` that has observed its generation, 2.
@@ -47,8 +48,10 @@ fn conditions(snapshot: &LwsSnapshot, before: &[&str]) -> Vec<Condition> {
         .map(|kind| json!({"type": kind, "status": "True", "reason": "Old", "message": "old", "lastTransitionTime": "2026-01-01T00:00:00Z"}))
         .collect();
     lws.status.conditions = serde_json::from_value(json!(stored)).unwrap();
-    let summary = summarize(snapshot, &group_input, REVISION, None, NOW);
-    build_status(&lws, &summary, true, NOW).status.conditions
+    let summary = summarize(snapshot, &group_input, REVISION, None, &Timers::new(NOW));
+    build_status(&lws, &summary, true, &Timers::new(NOW))
+        .status
+        .conditions
 }
 
 fn old(group: &str) -> Arc<Pod> {
@@ -161,7 +164,9 @@ fn unobserved_deployment_keeps_a_set_available_but_does_not_make_it_so() {
     ] {
         let counted = deployment().current(2).ready(2).updated(2);
         let mut snapshot = snapshot(2, Some(counted.observed_generation(1)), leaders);
-        Arc::make_mut(&mut snapshot.lws).status.conditions = testing::parse_conditions(before);
+        let status = &mut Arc::make_mut(&mut snapshot.lws).status;
+        status.conditions = testing::parse_conditions(before);
+        status.record.available = before == "Available=True";
         let after = format_conditions(&conditions(&snapshot, &[]));
         assert_eq!(after.contains("Available=True"), is_available, "{after}");
     }
@@ -260,7 +265,7 @@ fn counts_come_from_the_deployment() {
         replicas: 2,
         owns_deployment: true,
     };
-    let summary = summarize(&snapshot, &group_input, REVISION, None, NOW);
+    let summary = summarize(&snapshot, &group_input, REVISION, None, &Timers::new(NOW));
     assert_eq!(
         (summary.replicas, summary.ready, summary.updated),
         (3, 2, 1)
@@ -280,7 +285,13 @@ fn counts_are_zero_without_an_owned_deployment() {
         Vec::new(),
     );
     for (snapshot, is_owned) in [(none, true), (foreign, false)] {
-        let summary = summarize(&snapshot, &group_input(is_owned), REVISION, None, NOW);
+        let summary = summarize(
+            &snapshot,
+            &group_input(is_owned),
+            REVISION,
+            None,
+            &Timers::new(NOW),
+        );
         assert_eq!(
             (summary.replicas, summary.ready, summary.updated),
             (0, 0, 0)
@@ -300,7 +311,7 @@ fn write_response_overrides_the_cached_deployment() {
         replicas: 2,
         owns_deployment: true,
     };
-    assert!(summarize(&snapshot, &group_input, REVISION, None, NOW).is_update_done);
+    assert!(summarize(&snapshot, &group_input, REVISION, None, &Timers::new(NOW)).is_update_done);
     let written = deployment()
         .current(2)
         .ready(2)
@@ -312,7 +323,7 @@ fn write_response_overrides_the_cached_deployment() {
             &group_input,
             REVISION,
             Some(written.build()),
-            NOW
+            &Timers::new(NOW)
         )
         .is_update_done
     );

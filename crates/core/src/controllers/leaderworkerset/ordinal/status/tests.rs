@@ -9,6 +9,7 @@ use crate::controllers::leaderworkerset::status::update::{StatusUpdate, build_st
 use crate::controllers::leaderworkerset::tests::fixture::limits_for;
 use crate::model::Health;
 use crate::model::Lws;
+use crate::model::Timers;
 use crate::status::patch::lws_status_patch;
 use crate::testing::{
     NOW, default_lws, describe_conditions, format_conditions, parse_conditions, parse_groups,
@@ -41,7 +42,7 @@ fn groups(codes: &str, exhausted: &[u32]) -> Vec<OrdinalGroup> {
 /// Builds the status of a LeaderWorkerSet with two desired groups after a successful reconcile.
 fn status_for(lws: &Lws, codes: &str, exhausted: &[u32]) -> StatusUpdate {
     let summary = summarize_groups(&groups(codes, exhausted), limits_for(2), 2);
-    build_status(lws, &summary, true, NOW)
+    build_status(lws, &summary, true, &Timers::new(NOW))
 }
 
 fn lws_with(conditions: Vec<Condition>) -> Lws {
@@ -85,7 +86,7 @@ fn counts_and_conditions_follow_the_groups() {
             },
             5,
         );
-        let status = build_status(&lws, &summary, true, NOW).status;
+        let status = build_status(&lws, &summary, true, &Timers::new(NOW)).status;
         let (ready, updated) = (status.ready_replicas, status.updated_replicas);
         assert_eq!((ready, updated, summary.is_update_done), counts, "{codes}");
         assert_eq!(format_conditions(&status.conditions), expected, "{codes}");
@@ -169,7 +170,7 @@ fn status_is_stable_in_steady_state() {
         &object,
         &summary,
         true,
-        "2030-01-01T00:00:00Z".parse().unwrap(),
+        &Timers::new("2030-01-01T00:00:00Z".parse().unwrap()),
     );
     assert_eq!((again.status, again.event), (first, None));
 }
@@ -242,7 +243,7 @@ fn failed_reconcile_keeps_the_observed_generation() {
     (object.meta.generation, object.status.observed_generation) = (5, 4);
     let summary = summarize_groups(&[], limits_for(2), 0);
     for (is_observed, expected) in [(true, 5), (false, 4)] {
-        let status = build_status(&object, &summary, is_observed, NOW).status;
+        let status = build_status(&object, &summary, is_observed, &Timers::new(NOW)).status;
         assert_eq!(status.observed_generation, expected);
     }
 }
@@ -252,7 +253,7 @@ fn patch_removes_zero_and_empty_fields() {
     let empty = lws_status_patch(&LeaderWorkerSetStatus::default());
     let fields = empty["status"].as_object().unwrap();
     assert!(fields.values().all(Value::is_null));
-    assert_eq!(fields.len(), 14);
+    assert_eq!(fields.len(), 16);
     let status = status_for(&default_lws(), "Nn", &[]).status;
     let mut stored = json!({"status": {"readyReplicas": 9, "replicas": 9}});
     json_patch::merge(&mut stored, &lws_status_patch(&status));

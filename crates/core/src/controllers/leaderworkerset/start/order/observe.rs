@@ -15,10 +15,9 @@ use super::StartOrder;
 use crate::cache::Cache;
 use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::model::numbers::{count, unsigned};
-use crate::model::{Ds, GroupView, IntOrPercent, Lws, Members, Placement, Pod, Round, state};
+use crate::model::{Ds, Group, GroupView, IntOrPercent, Lws, Placement, Pod, Round, state};
 use crate::policies::capacity::{Lack, Shortage};
 use crate::resources::requests::devices;
-use crate::status::conditions::{UPDATE_IN_PROGRESS, find_true};
 
 /// If a leader is bound within this time of the start of a rollout, its node was already free.
 const IMMEDIATE_BINDING: SignedDuration = SignedDuration::from_secs(2);
@@ -305,11 +304,11 @@ impl NewTemplate {
     }
 
     /// Returns the groups of the new template, except those that are terminating or have exited.
-    fn groups(&self, lws: &Lws, cache: &Cache) -> Vec<Members> {
+    fn groups(&self, lws: &Lws, cache: &Cache) -> Vec<Group> {
         cache
             .leaders_of(lws.key())
             .filter(|leader| self.describes(leader))
-            .map(|leader| cache.members(leader))
+            .map(|leader| cache.group(leader))
             .filter(|group| group.placement(lws) != Placement::Ended)
             .collect()
     }
@@ -368,7 +367,7 @@ pub(super) struct StartedGroups {
 }
 
 impl StartedGroups {
-    fn count(lws: &Lws, groups: &[Members], cache: &Cache) -> Self {
+    fn count(lws: &Lws, groups: &[Group], cache: &Cache) -> Self {
         let mut counts = Self::default();
         let mut awaiting_leader = 0;
         for group in groups {
@@ -413,14 +412,14 @@ impl StartedGroups {
 /// full cluster, the next group must wait for those workers, or its leader could take their nodes.
 /// With free capacity, waiting would only slow the rollout.
 // Test: `loading_leader_delays_the_next_group_only_on_a_full_cluster`.
-fn had_free_capacity(lws: &Lws, groups: &[Members]) -> bool {
-    let began = match find_true(&lws.status.conditions, UPDATE_IN_PROGRESS) {
-        Some(updating) => Some(updating.last_transition_time.0),
+fn had_free_capacity(lws: &Lws, groups: &[Group]) -> bool {
+    let began = match &lws.status.record.update_start_time {
+        Some(time) => Some(time.0),
         // A DisaggregatedSet creates a new LeaderWorkerSet for each rollout, so its creation marks
         // the start.
         None => lws.meta.creation_timestamp,
     };
-    let is_immediate = |group: &Members| match (began, group.leader.conditions.scheduled_at()) {
+    let is_immediate = |group: &Group| match (began, group.leader.conditions.scheduled_at()) {
         (Some(began), Some(bound)) => bound.duration_since(began).abs() <= IMMEDIATE_BINDING,
         _ => false,
     };

@@ -20,7 +20,7 @@ use crate::plan::denial::LEADER_DENIAL;
 pub(crate) fn is_quota_needed(lws: &Lws, cache: &Cache) -> bool {
     let mut rejected = cache.peers_of(lws).filter(|set| set.exceeds_quota());
     rejected.any(|set| {
-        let mut groups = cache.leaders_of(set.key()).map(|it| cache.members(it));
+        let mut groups = cache.leaders_of(set.key()).map(|it| cache.group(it));
         groups.any(|group| group.placement(set) == Placement::OverQuota)
             || lacks_startable_leader(set, cache)
     })

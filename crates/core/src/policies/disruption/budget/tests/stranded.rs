@@ -16,6 +16,7 @@ use lws_api::names::{GROUP_READY, annotation, ds_label, label};
 use serde_json::{Value, json};
 
 use crate::cache::Cache;
+use crate::model::Timers;
 use crate::model::{Lws, Node, Pdb, Pod};
 use crate::policies::disruption::budget::DisruptionBudgets;
 use crate::policies::disruption::eviction::{EvictionDecision, EvictionRequest, decide};
@@ -159,10 +160,11 @@ fn hung_group_is_released_at_its_deadline() {
     let ds = cache.disaggregated_set(&key("pd")).unwrap();
     let budgets = DisruptionBudgets::for_ds(ds, &cache).unwrap();
     for (second, expected, delay) in [(119, "", Some(1)), (120, "d0-0 p0-1", None)] {
-        let writes = budgets.writes(|_| Some(4), at(second)).into_iter();
+        let timers = Timers::new(at(second));
+        let writes = budgets.writes(|_| Some(4), &timers).into_iter();
         let specs = Vec::from_iter(writes.map(|it| budgets.step(it).body()["spec"].clone()));
         assert_eq!(left_out(&specs), expected, "{second}");
-        let requeue = budgets.requeue_after(at(second));
+        let requeue = timers.requeue_after();
         assert_eq!(requeue.map(|it| it.as_secs()), delay, "{second}");
     }
 }

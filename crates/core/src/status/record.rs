@@ -1,0 +1,68 @@
+//! Computes `status.record`, from which later reconciles read the state of a set.
+
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use lws_api::record::{RolloutPhase, StatusRecord, WriteFailure};
+
+use super::conditions::{CLAIM_MISSING, ConditionDetail, FAILED_CREATE};
+use super::progress::DEADLINE_EXCEEDED;
+use super::template_check::TEMPLATE_REJECTED;
+use crate::model::clock;
+use crate::plan::denial::WebhookFailure;
+
+/// What one reconcile has observed about a set.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Observations<'a> {
+    /// Why the set cannot reach its spec without the user.
+    pub stalled: Option<&'a ConditionDetail>,
+    pub awaits_surge_eviction: bool,
+    /// Whether old groups remain to be replaced.
+    pub is_updating: bool,
+    pub is_available: bool,
+    pub has_surge_eviction: bool,
+}
+
+impl Observations<'_> {
+    /// Returns the record that follows `stored`, with the facts that both kinds of set have.
+    pub fn record(self, stored: &StatusRecord, now: Timestamp) -> StatusRecord {
+        let phase = match self.stalled.map(|it| it.reason.as_str()) {
+            Some(DEADLINE_EXCEEDED) => RolloutPhase::DeadlineExceeded,
+            Some(TEMPLATE_REJECTED) => RolloutPhase::Rejected,
+            Some(_) => RolloutPhase::Exhausted,
+            None if self.awaits_surge_eviction => RolloutPhase::Waiting,
+            None if self.is_updating => RolloutPhase::Updating,
+            None => RolloutPhase::Idle,
+        };
+        let availability_time = if self.is_available == stored.available {
+            stored.availability_time.clone()
+        } else {
+            Some(Time(now))
+        };
+        StatusRecord {
+            phase,
+            available: self.is_available,
+            availability_time,
+            surge_eviction: self.has_surge_eviction,
+            ..StatusRecord::default()
+        }
+    }
+}
+
+/// Returns the time since which a fact has held, or `None` if it does not hold now. A `stored` time
+/// from a wrong clock starts again, because it would delay whatever counts from it.
+pub(crate) fn since(holds: bool, stored: Option<&Time>, now: Timestamp) -> Option<Time> {
+    let stored = stored.filter(|time| !clock::is_implausible(time.0, now));
+    holds.then(|| stored.cloned().unwrap_or(Time(now)))
+}
+
+/// Classifies the write that a set reports as failed.
+pub(crate) fn write_failure(failure: &ConditionDetail) -> WriteFailure {
+    match failure.reason.as_str() {
+        FAILED_CREATE => match WebhookFailure::from_message(&failure.message) {
+            Some(WebhookFailure::CallFailed(_)) => WriteFailure::WebhookUnreachable,
+            _ => WriteFailure::CreateDenied,
+        },
+        CLAIM_MISSING => WriteFailure::ClaimMissing,
+        _ => WriteFailure::Other,
+    }
+}
