@@ -1,6 +1,7 @@
 //! Builds a value of the `overrides` annotation that contains the advised changes and passes
 //! admission without a warning.
 
+use lws_api::leaderworkerset::LeaderWorkerTemplate;
 use lws_api::names::annotation::OVERRIDES;
 use lws_api::template::PodTemplate;
 use serde::Serialize;
@@ -47,7 +48,7 @@ pub enum PolicyChange {
         /// The new value, which covers the model's load time if that time is known.
         seconds: i64,
     },
-    /// Set `maxSurge: 1` and `maxUnavailable: 0`.
+    /// Set `maxUnavailable: 0`, and raise `maxSurge` to 1.
     Surge,
     /// Set `maxSurge: 0` and `maxUnavailable: 1`.
     RollInPlace,
@@ -78,16 +79,27 @@ impl PolicyChange {
                 let overridden = set.overrides.as_ref().and_then(|it| it.pointer(wait));
                 overridden.is_some() || units.all(Unit::supports_surge_eviction)
             }
+            // The annotation would lower the `maxSurge` of one role to raise that of another.
+            Self::Surge
+                if lacks_surge(set) && set.units.iter().any(|it| it.limits.max_surge > 1) =>
+            {
+                false
+            }
             Self::Surge | Self::RollInPlace => !units.any(|unit| unit.has_own_limits),
         }
     }
 
-    fn fields(self) -> Value {
+    fn fields(self, set: &Set<'_>) -> Value {
         let limits = |surge: u32, unavailable: u32| {
             let limits = json!({"maxSurge": surge, "maxUnavailable": unavailable});
             json!({"rolloutStrategy": {"rollingUpdateConfiguration": limits}})
         };
+        let mut templates = set.all_units().map(|it| &it.spec.leader_worker_template);
         match self {
+            // An empty `failurePolicy` has no effect with `restartPolicy: None`.
+            Self::AddPolicies if !templates.any(LeaderWorkerTemplate::recreates_groups) => {
+                json!({"disruptionPolicy": {}, "capacityPolicy": {}})
+            }
             Self::AddPolicies => {
                 json!({"failurePolicy": {}, "disruptionPolicy": {}, "capacityPolicy": {}})
             }
@@ -97,11 +109,18 @@ impl PolicyChange {
             Self::WaitForReplacement { seconds } => {
                 json!({"disruptionPolicy": {"waitForReplacementSeconds": seconds}})
             }
-            Self::Surge => limits(1, 0),
+            Self::Surge if lacks_surge(set) => limits(1, 0),
+            Self::Surge => {
+                json!({"rolloutStrategy": {"rollingUpdateConfiguration": {"maxUnavailable": 0}}})
+            }
             Self::RollInPlace => limits(0, 1),
             Self::UpdateOneSlice => json!({"maxConcurrentSliceUpdates": 1}),
         }
     }
+}
+
+fn lacks_surge(set: &Set<'_>) -> bool {
+    set.all_units().any(|unit| unit.limits.max_surge == 0)
 }
 
 /// Returns the set's `overrides` annotation with the `changes` applied.
@@ -129,7 +148,7 @@ pub(crate) fn admitted(subject: Subject<'_>, overrides: Option<&str>) -> Value {
 pub(crate) fn changed_fields(set: &Set<'_>, changes: &[PolicyChange]) -> Value {
     let mut fields = json!({});
     for change in changes {
-        json_patch::merge(&mut fields, &change.fields());
+        json_patch::merge(&mut fields, &change.fields(set));
     }
     let startup = startup_deadline(set, changes);
     if let Some(seconds) = startup {

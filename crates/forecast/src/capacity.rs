@@ -4,7 +4,9 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::zip;
 
-use serde_json::Value;
+use lws_api::template::PodTemplate;
+use lws_core::model::NodeFilter;
+use serde_json::{Value, json};
 
 use super::cluster::{ClusterIndex, NodeUsage};
 use super::needs::{GroupNeeds, PodNeeds};
@@ -20,7 +22,7 @@ use lws_core::model::numbers::count;
 /// does.
 pub(crate) struct Capacities<'a> {
     set: &'a Set<'a>,
-    snapshot: &'a ClusterIndex<'a>,
+    pub snapshot: &'a ClusterIndex<'a>,
     /// The requirements of one group of each entry of `Set::units`.
     pub needs: Vec<GroupNeeds<'a>>,
     /// The topology domain of each slice, if `placementPolicy` limits a slice to one domain and the
@@ -32,6 +34,9 @@ pub(crate) struct Capacities<'a> {
     reserved: Reserved<'a>,
     /// For each entry of `Set::units`, the free capacity after one of its nodes is drained or lost.
     pub without_node: Vec<CapacityWithoutNodes>,
+    /// For each entry of `Set::units`, whether its groups fit again after they are recreated. That a
+    /// pod runs on a node does not mean that the node accepts its successor.
+    pub after_restart: Vec<Capacity>,
 }
 
 /// The free capacity that remains after nodes are drained or lost.
@@ -100,13 +105,24 @@ impl<'a> Capacities<'a> {
             of_missing_groups: Capacity::Yes,
             reserved: Reserved::default(),
             without_node: Vec::new(),
+            after_restart: Vec::new(),
         };
         let mut reserved = Reserved::default();
         capacities.of_missing_groups = capacities.add_missing_groups(&mut reserved);
         capacities.reserved = reserved;
         let needs = capacities.needs.iter();
         capacities.without_node = needs.map(|it| capacities.without_worst_node(it)).collect();
+        let needs = capacities.needs.iter();
+        capacities.after_restart = needs.map(|it| capacities.restart(it)).collect();
         capacities
+    }
+
+    /// Estimates whether the role's pods that cannot return to their nodes fit elsewhere.
+    fn restart(&self, needs: &GroupNeeds<'a>) -> Capacity {
+        let closed = needs.pods.iter().flat_map(|it| &it.closed_hosts);
+        let mut evicted = self.groups_on(&closed.copied().collect());
+        evicted.retain(|it| it.group.0.unit.name == needs.unit.name);
+        self.evict(&evicted, &mut self.reserved.clone()).replacement
     }
 
     /// Estimates whether one more group of each role and sub-role fits, in `at_once` slices at a
@@ -152,14 +168,13 @@ impl<'a> Capacities<'a> {
                 && quota::exists(self.snapshot.cluster, namespace))
     }
 
-    /// Returns whether the `others`, which are evicted pods of other workloads, still fit on this
-    /// set's nodes. Considers only the pods that request the same devices as this set. Ignores
-    /// their node selectors, so it may assume a conflict that cannot occur.
-    pub fn leaves_devices_for(&self, others: &[&Value], reserved: &Reserved<'a>) -> bool {
+    /// Returns whether the `competitors` still fit on this set's nodes. Considers only the pods
+    /// that request the same devices as this set, and that fit there if this set takes nothing.
+    pub fn leaves_devices_for(&self, competitors: &[&Value], reserved: &Reserved<'a>) -> bool {
         let mut reserved = reserved.clone();
         // No slice has this index, so the list is not limited to the domain of a slice.
         let nodes = self.nodes_for(&reserved, u64::MAX);
-        others.iter().all(|pod| {
+        competitors.iter().all(|pod| {
             let requests = requests_of(pod);
             let mut templates = self.needs.iter().flat_map(|group| &group.pods);
             let rival =
@@ -169,7 +184,11 @@ impl<'a> Capacities<'a> {
                     requests,
                     ..rival.clone()
                 };
-                take(&mut reserved, &[(&needs, 1)], &nodes, Preemption::Never).is_ok()
+                let nodes = accepting(pod, &nodes);
+                let fits = |reserved: &mut Reserved<'a>| {
+                    take(reserved, &[(&needs, 1)], &nodes, Preemption::Never).is_ok()
+                };
+                fits(&mut reserved) || !fits(&mut Reserved::default())
             })
         })
     }
@@ -212,15 +231,19 @@ impl<'a> Capacities<'a> {
         worst
     }
 
-    /// Lists the set's groups that have pods on any of these nodes.
+    /// Lists the set's groups that have pods on any of these nodes. If a group is recreated as a
+    /// whole, its pods on closed nodes are displaced too.
     fn groups_on(&self, nodes: &BTreeSet<&str>) -> Vec<Evicted<'_>> {
         let mut evicted = Vec::new();
         for needs in &self.needs {
-            for group in &needs.unit.groups {
+            let is_recreated = needs.unit.spec.leader_worker_template.recreates_groups();
+            for group in needs.unit.groups.iter().filter(|it| it.is_on(nodes)) {
                 let mut displaced = Vec::new();
                 for pods in &needs.pods {
-                    let members = group.members(pods.is_leader).iter();
-                    let on_nodes = count(members.filter(|pod| nodes.contains(node_of(pod))));
+                    let hosts = group.members(pods.is_leader).iter().map(|pod| node_of(pod));
+                    let on_nodes = count(hosts.filter(|node| {
+                        nodes.contains(node) || (is_recreated && pods.closed_hosts.contains(node))
+                    }));
                     if on_nodes > 0 {
                         displaced.push((pods, on_nodes.into()));
                     }
@@ -334,6 +357,13 @@ impl<'a> Capacities<'a> {
         place: impl Fn(&mut Reserved<'a>, Preemption) -> Result<(), MissingCapacity>,
     ) -> Capacity {
         let unknown = |reason| Capacity::Unknown { reason };
+        if let Some(name) = groups
+            .iter()
+            .find_map(|(it, _)| it.terminating_claim.clone())
+        {
+            let lack = MissingCapacity::TerminatingClaim { name };
+            return Capacity::No { lack };
+        }
         if self.snapshot.cluster.nodes.is_none() {
             return unknown(UnknownReason::Cluster);
         }
@@ -456,6 +486,20 @@ impl CapacityWithoutNodes {
 
 /// A node, with its index in `ClusterIndex::nodes`.
 type Candidate<'a> = (usize, &'a NodeUsage<'a>);
+
+/// Lists the `nodes` that suit the node selector, the node affinity and the tolerations of a pod.
+fn accepting<'a>(pod: &Value, nodes: &[Candidate<'a>]) -> Vec<Candidate<'a>> {
+    let spec = &pod["spec"];
+    let constraints = PodTemplate::new(json!({"spec": {
+        "affinity": spec["affinity"],
+        "nodeSelector": spec["nodeSelector"],
+        "tolerations": spec["tolerations"],
+    }}));
+    let filter = NodeFilter::new(&constraints, &[]);
+    let accepts =
+        |(_, it): &Candidate<'a>| it.if_open.as_ref().is_some_and(|it| filter.accepts(it));
+    nodes.iter().copied().filter(accepts).collect()
+}
 
 /// Reserves resources on `nodes` for the given number of pods of each template. If not all pods
 /// fit, reserves nothing, and the error is the number of pods that would fit.

@@ -7,8 +7,8 @@ use lws_api::names::{ds_label, label};
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::resources::{HOST_PORT, ONE, ResourceAmounts, amounts, requests_of};
-use super::set::{Manager, Set, Subject, label_of, name_of, namespace_of, node_of};
+use super::resources::{HOST_PORT, ONE, ResourceAmounts, amounts, devices_of, requests_of};
+use super::set::{Manager, Subject, is_terminating, label_of, name_of, namespace_of, node_of};
 use lws_core::model::json::{list_at, raw, str_at};
 use lws_core::model::wire::WireNode;
 use lws_core::model::{Node, PodSelector};
@@ -26,12 +26,51 @@ pub struct Cluster {
     pub nodes: Option<Vec<Value>>,
     /// The pods that have not finished. Without `nodes`, the pods of the sets are enough.
     pub pods: Vec<Value>,
+    /// The requests of the pods that [`Self::add_pod`] has not kept, by node.
+    pub other_requests: BTreeMap<String, RequestsByPriority>,
+    /// The PodDisruptionBudgets of the sets' namespaces, or `None` if they could not be listed.
+    pub budgets: Option<Vec<Value>>,
     /// The ResourceQuotas of the sets' namespaces, or `None` if they could not be listed.
     pub quotas: Option<Vec<Value>>,
     /// The PersistentVolumeClaims of the sets' namespaces. May be incomplete.
     pub claims: Vec<Value>,
     /// The PersistentVolumes. May be incomplete.
     pub volumes: Vec<Value>,
+}
+
+/// The summed requests of pods, by the priority of the pods.
+#[derive(Clone, Debug, Default)]
+pub struct RequestsByPriority(BTreeMap<i64, ResourceAmounts>);
+
+impl RequestsByPriority {
+    fn add(&mut self, pod: &Value) {
+        let priority = raw(pod, "/spec/priority").as_i64().unwrap_or(0);
+        let requested = self.0.entry(priority).or_default();
+        for (resource, amount) in requests_of(pod) {
+            let sum = requested.entry(resource).or_default();
+            *sum = sum.saturating_add(amount);
+        }
+    }
+}
+
+impl Cluster {
+    /// Adds a pod. If only its requests can affect a forecast, keeps only their sum per node, so
+    /// that the memory does not grow with the pods of other workloads.
+    pub fn add_pod(&mut self, pod: Value) {
+        let node = node_of(&pod);
+        if node.is_empty()
+            || !label_of(&pod, label::NAME).is_empty()
+            || !list_at(&pod, ANTI_AFFINITY).is_empty()
+            || !devices_of(&pod).is_empty()
+        {
+            self.pods.push(pod);
+        } else {
+            self.other_requests
+                .entry(node.to_owned())
+                .or_default()
+                .add(&pod);
+        }
+    }
 }
 
 /// An index of a [`Cluster`].
@@ -58,8 +97,7 @@ pub(crate) struct NodeUsage<'a> {
     /// The decoded node, or `None` if it accepts no new pods.
     pub if_open: Option<Node>,
     pub allocatable: ResourceAmounts,
-    /// The summed requests of the node's pods, by the priority of the pods.
-    requested: BTreeMap<i64, ResourceAmounts>,
+    requested: RequestsByPriority,
 }
 
 /// A required anti-affinity term of a running pod.
@@ -74,7 +112,13 @@ pub(crate) struct Repulsion<'a> {
 
 impl<'a> ClusterIndex<'a> {
     pub fn new(cluster: &'a Cluster) -> Self {
-        let nodes = Vec::from_iter(cluster.nodes.iter().flatten().map(NodeUsage::new));
+        let nodes = Vec::from_iter(
+            cluster
+                .nodes
+                .iter()
+                .flatten()
+                .map(|it| NodeUsage::new(it, cluster)),
+        );
         let indexes = nodes.iter().enumerate().map(|(index, it)| (it.name, index));
         let claims = cluster.claims.iter();
         let mut snapshot = Self {
@@ -109,12 +153,7 @@ impl<'a> ClusterIndex<'a> {
         }
         let index = self.node_indexes.get(node);
         if let Some(usage) = index.and_then(|&index| self.nodes.get_mut(index)) {
-            let priority = raw(pod, "/spec/priority").as_i64().unwrap_or(0);
-            let requested = usage.requested.entry(priority).or_default();
-            for (resource, amount) in requests_of(pod) {
-                let sum = requested.entry(resource).or_default();
-                *sum = sum.saturating_add(amount);
-            }
+            usage.requested.add(pod);
         }
         for term in list_at(pod, ANTI_AFFINITY) {
             let topology = str_at(term, "/topologyKey");
@@ -144,23 +183,6 @@ impl<'a> ClusterIndex<'a> {
         pods.map_or(&[], Vec::as_slice)
     }
 
-    /// Lists the pods on the `drained` nodes that a controller would recreate elsewhere, except for
-    /// the pods of the `sets`.
-    pub fn other_evicted_pods(&self, sets: &[Set<'_>], drained: &BTreeSet<&str>) -> Vec<&'a Value> {
-        let is_recreated = |pod: &Value| {
-            let mut owners = list_at(pod, "/metadata/ownerReferences").iter();
-            owners.any(|it| !matches!(str_at(it, "/kind"), "DaemonSet" | "Node"))
-        };
-        let is_member = |pod: &Value, set: &Set<'_>| {
-            let (key, name) = set.subject.name_label();
-            label_of(pod, key) == name && namespace_of(pod) == namespace_of(set.subject.object)
-        };
-        let pods = self.cluster.pods.iter();
-        pods.filter(|pod| drained.contains(node_of(pod)) && is_recreated(pod))
-            .filter(|pod| !sets.iter().any(|set| is_member(pod, set)))
-            .collect()
-    }
-
     pub fn node(&self, name: &str) -> Option<&NodeUsage<'a>> {
         self.nodes.get(*self.node_indexes.get(name)?)
     }
@@ -177,6 +199,12 @@ impl<'a> ClusterIndex<'a> {
         nodes.map(|node| self.domain(node, topology)).collect()
     }
 
+    /// Returns whether a PersistentVolumeClaim is being deleted, so that no new pod can mount it.
+    pub fn is_claim_terminating(&self, namespace: &str, name: &str) -> bool {
+        let claim = BTreeMap::<(&str, &str), _>::get(&self.claims, &(namespace, name));
+        claim.is_some_and(|claim| is_terminating(claim))
+    }
+
     /// Returns a PersistentVolumeClaim and its PersistentVolume, if both were listed.
     pub fn bound_claim(&self, namespace: &str, name: &str) -> Option<(&'a Value, &'a Value)> {
         let claim = *BTreeMap::<(&str, &str), _>::get(&self.claims, &(namespace, name))?;
@@ -185,13 +213,14 @@ impl<'a> ClusterIndex<'a> {
 }
 
 impl<'a> NodeUsage<'a> {
-    fn new(object: &'a Value) -> Self {
+    fn new(object: &'a Value, cluster: &Cluster) -> Self {
+        let requested = cluster.other_requests.get(name_of(object));
         Self {
             name: name_of(object),
             object,
             if_open: if_open(object),
             allocatable: amounts(raw(object, "/status/allocatable")),
-            requested: BTreeMap::new(),
+            requested: requested.cloned().unwrap_or_default(),
         }
     }
 
@@ -203,7 +232,7 @@ impl<'a> NodeUsage<'a> {
             None if resource.starts_with(HOST_PORT) => ONE,
             None => 0,
         };
-        let staying = self.requested.range(priority..);
+        let staying = self.requested.0.range(priority..);
         let requested = staying.filter_map(|(_, requests)| requests.get(resource));
         requested.fold(total, |left, amount| left.saturating_sub(*amount))
     }

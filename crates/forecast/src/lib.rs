@@ -4,11 +4,12 @@
 //! - `set` converts either kind of set to a list of units, one for each role or sub-role.
 //! - `needs` computes what one group of each unit requires from nodes, in the amounts that
 //!   `resources` reads.
-//! - `capacity` and `quota` estimate whether an additional group fits.
+//! - `capacity` and `quota` estimate whether an additional group fits, beside the `competitors`.
+//! - `budgets` finds the evictions that the user's PodDisruptionBudgets refuse.
 //! - `outcome` makes the predictions from the rollout limits, the policies and that estimate.
 //! - `requests` checks the `preStop` hooks, and `note` lists what qualifies the predictions.
 //! - `remedy` chooses the advice. `annotation` writes the advice as an `overrides` annotation, and
-//!   `patch` as a JSON patch.
+//!   `patch` as a patch for kustomize.
 //!
 //! `max_unavailable` builds the patch for a rollout that is already waiting for capacity.
 //!
@@ -17,8 +18,10 @@
 //! recovery.
 
 mod annotation;
+mod budgets;
 mod capacity;
 mod cluster;
+mod competitors;
 mod max_unavailable;
 mod needs;
 mod note;
@@ -41,12 +44,12 @@ pub use self::annotation::{
     OVERRIDES_WITH_CAPACITY, OVERRIDES_WITHOUT_CAPACITY, PolicyChange, WAIT_SECONDS,
 };
 use self::capacity::Capacities;
-pub use self::cluster::Cluster;
 use self::cluster::ClusterIndex;
+pub use self::cluster::{Cluster, RequestsByPriority};
 pub use self::max_unavailable::raise_max_unavailable;
 pub use self::note::Note;
 pub use self::outcome::{PredictedOutcome, PredictedOutcomes};
-pub use self::patch::{PatchTarget, json_patch};
+pub use self::patch::{PatchTarget, hook_patch, policy_patch};
 pub use self::remedy::{CapacityCondition, Remedy};
 pub use self::requests::{RunningRequests, SLEEP_SECONDS};
 use self::set::Set;

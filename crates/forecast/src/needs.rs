@@ -29,6 +29,8 @@ pub(crate) struct GroupNeeds<'a> {
     pub unknown_reason: Option<UnknownReason>,
     /// Whether a pod mounts a PersistentVolumeClaim whose volume could not be read.
     pub has_unknown_volume: bool,
+    /// A PersistentVolumeClaim of the templates that is being deleted, if any.
+    pub terminating_claim: Option<String>,
     /// Whether the role has several groups that do not run yet, and one node could get a pod of
     /// each. `None` if that depends on nodes that could not be listed.
     pub may_share_node: Option<bool>,
@@ -52,6 +54,8 @@ pub(crate) struct PodNeeds<'a> {
     pub pool: BTreeSet<usize>,
     /// The number of existing pods of this template on each node.
     pub hosts: BTreeMap<&'a str, u64>,
+    /// Those `hosts` to which a recreated pod could not return, such as cordoned nodes.
+    pub closed_hosts: BTreeSet<&'a str>,
     /// Whether a recreated pod needs a volume that is tied to the old pod's node.
     pub keeps_local_volume: bool,
     /// Whether the pods of an additional group need that volume too.
@@ -73,6 +77,7 @@ impl<'a> GroupNeeds<'a> {
             occupied_domains: unit.topology().map(domains).unwrap_or_default(),
             unknown_reason: unknown_reason_of_unit(unit),
             has_unknown_volume: false,
+            terminating_claim: None,
             may_share_node: Some(false),
         };
         for (is_leader, template, pod) in kinds {
@@ -81,6 +86,10 @@ impl<'a> GroupNeeds<'a> {
             let of_pod = unknown_reason_of_pod(&template, pod, namespace, snapshot);
             let of_nodes = needs.find_pool(set, unit, &template, pod, snapshot);
             group.unknown_reason = group.unknown_reason.or(of_pod).or(of_nodes);
+            let is_terminating = |claim: &&str| snapshot.is_claim_terminating(namespace, claim);
+            if let Some(claim) = claims_of(&template).find(is_terminating) {
+                group.terminating_claim = Some(claim.to_owned());
+            }
             for claim in claims_of(pod) {
                 let Some((_, volume)) = snapshot.bound_claim(namespace, claim) else {
                     group.has_unknown_volume = true;
@@ -163,12 +172,13 @@ impl<'a> PodNeeds<'a> {
             preempts_below,
             pool: BTreeSet::new(),
             hosts,
+            closed_hosts: BTreeSet::new(),
             keeps_local_volume: false,
             shares_local_volume: false,
         }
     }
 
-    /// Fills in `pool`. Returns why the pool may contain nodes on which the pod cannot run.
+    /// Fills in `pool` and `closed_hosts`. Returns why the pool may contain nodes on which the pod cannot run.
     fn find_pool(
         &mut self,
         set: &Set<'_>,
@@ -212,6 +222,11 @@ impl<'a> PodNeeds<'a> {
             }
         }
         self.pool = BTreeSet::from_iter(pool);
+        let is_closed = |host: &&str| {
+            let usage = snapshot.node(host).filter(|_| set.subject.is_applied);
+            usage.is_some_and(|it| !it.if_open.as_ref().is_some_and(|node| strict.accepts(node)))
+        };
+        self.closed_hosts = self.hosts.keys().copied().filter(is_closed).collect();
         unknown_reason
     }
 

@@ -41,6 +41,10 @@ pub enum Note {
     NoSurgeGroupUnderKueue,
     /// A drain gets no surge group, because a role has sub-roles.
     NoSurgeGroupForSubRoles,
+    /// No second group can start, because the template names a pod of group 0.
+    TemplateNamesGroup,
+    /// The PodDisruptionBudgets could not be listed, so the forecast ignores those of the user.
+    BudgetsUnknown,
     /// A `preStop` hook of unknown duration can lengthen each outage.
     UnknownHookDuration {
         /// The most seconds that the hook can take.
@@ -86,6 +90,12 @@ pub(crate) fn list(
     }
     if outcomes.drain.given(true).is_outage() {
         notes.extend(set.units.iter().find_map(why_no_surge_group));
+    }
+    if set.names_its_first_group() {
+        notes.push(Note::TemplateNamesGroup);
+    }
+    if set.subject.is_applied && capacities.snapshot.cluster.budgets.is_none() {
+        notes.push(Note::BudgetsUnknown);
     }
     let is_timed =
         |it: &&PredictedOutcome| matches!(it, PredictedOutcome::Down { seconds: Some(_) });

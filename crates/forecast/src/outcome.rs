@@ -1,29 +1,28 @@
 //! Predicts the outcome of a drain, a rollout, a crash and a lost node. The inputs are the
 //! replicas, the rollout limits, the policies and the free capacity.
 
+mod affected;
+
+use self::affected::{AffectedUnit, Exposure};
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::zip;
 
 use lws_api::leaderworkerset::{GroupIdentity, GroupReplacementPolicy};
 use serde::Serialize;
+use serde_json::Value;
 
+use super::budgets::Budgets;
 use super::capacity::{Capacities, CapacityWithoutNodes, Reserved};
 use super::cluster::ClusterIndex;
-use super::requests::{failed_stop_seconds, grace_seconds, planned_stop_seconds};
-use super::set::{Manager, Set, Unit};
-use super::verdict::{Capacity, MissingCapacity};
+use super::competitors;
+use super::requests::planned_stop_seconds;
+use super::set::{Group, Manager, Set, Unit, node_of};
 use lws_core::controllers::disaggregatedset::planner::{
     Outage, ReplicaCounts, RoleState, SliceRollout,
 };
 use lws_core::controllers::leaderworkerset::limits::RolloutLimits;
 use lws_core::model::Kind;
-use lws_core::policies::disruption::budget_spec::min_available;
-
-/// The seconds after which Kubernetes evicts the pods of a lost node by default.
-const EVICTION_SECONDS: i64 = 300;
-/// The seconds after which Kubernetes marks an unreachable node as not ready: the default of
-/// kube-controller-manager's `--node-monitor-grace-period`.
-const NODE_MONITOR_SECONDS: i64 = 50;
+use lws_core::model::numbers::count;
 
 /// The predicted effect of a drain, a rollout, a crash or a lost node. The variants are ordered
 /// from best to worst. All outage durations are estimates.
@@ -50,6 +49,9 @@ pub enum PredictedOutcome {
     WaitsForCapacity,
     /// The ready groups keep serving, and the drain waits until the unready groups serve again.
     WaitsForGroups,
+    /// The groups keep serving, and the drain waits until a PodDisruptionBudget of the user allows
+    /// an eviction.
+    WaitsForBudget,
     /// The old groups keep serving, and no rollout can start until the manager runs again.
     WaitsForManager,
     /// The old groups keep serving, but the rollout may stall: slices that update at once can split
@@ -94,6 +96,8 @@ pub enum PredictedOutcome {
     DownUntilNodeReturns,
     /// The model is down until the node returns, because a volume is tied to that node.
     DownUntilVolumeReturns,
+    /// The model is down until a PersistentVolumeClaim that is being deleted exists again.
+    DownUntilClaimExists,
     /// The model is down until the manager runs again.
     DownUntilManagerRuns,
     /// The outcome depends on free capacity, which could not be estimated.
@@ -128,6 +132,13 @@ impl PredictedOutcome {
         [self.given(true), self.given(false)]
             .into_iter()
             .all(|it| *it <= Self::Unprotected && !matches!(it, Self::ServesIfLoadedInTime { .. }))
+    }
+
+    /// Returns whether the model certainly keeps serving, and the operation certainly ends.
+    pub fn is_safe(&self) -> bool {
+        [self.given(true), self.given(false)]
+            .into_iter()
+            .all(|it| matches!(it, Self::Serves | Self::Degraded | Self::Unprotected))
     }
 
     /// Calls `decide` twice: assuming that unknown capacity is free, and assuming that it is not.
@@ -184,15 +195,16 @@ impl PredictedOutcomes {
             } else {
                 Exposure::Redundant
             };
-            affected.push(AffectedUnit::new(set, unit, capacity, exposure));
+            affected.push(AffectedUnit::new(set, unit, needs, capacity, exposure, 1));
         }
+        let restarts = zip(&affected, &capacities.after_restart);
         let has_probes = set.units.iter().all(Unit::has_probe);
         Self {
-            drain: drain(&affected),
+            drain: within_budgets(drain(&affected), set, capacities.snapshot, |_| true),
             rollout: PredictedOutcome::for_any_capacity(|assumed| {
                 rollout(set, capacities, assumed).unless_unprobed(has_probes)
             }),
-            crash: worst(affected.iter().map(AffectedUnit::crash)),
+            crash: worst(restarts.map(|(it, capacity)| it.crash(capacity))),
             lost_node: PredictedOutcome::for_any_capacity(|assumed| {
                 worst(affected.iter().map(|it| it.lost_node(assumed)))
             }),
@@ -217,7 +229,7 @@ pub(crate) fn drain_of_nodes(
         let alone = estimate.drain(drained, &mut Reserved::default());
         let needs_capacity = !set.units_stopped_without(drained).is_empty()
             && matches!(
-                drain_of_set(set, &alone, drained),
+                drain_of_set(set, estimate, &alone, drained),
                 PredictedOutcome::Serves | PredictedOutcome::ServesIfLoadedInTime { .. }
             );
         turns.push((needs_capacity, index, set, estimate, alone));
@@ -233,10 +245,10 @@ pub(crate) fn drain_of_nodes(
         if lacks_surge_group || capacity.replacement != alone.replacement {
             losers.push(*estimate);
         }
-        outcomes.insert(*index, drain_of_set(set, &capacity, drained));
+        outcomes.insert(*index, drain_of_set(set, estimate, &capacity, drained));
     }
 
-    let others = snapshot.other_evicted_pods(sets, drained);
+    let others = competitors::list(snapshot.cluster, sets, drained);
     for (needs_capacity, index, _, estimate, _) in &turns {
         if *needs_capacity
             && let Some(outcome) = outcomes.get_mut(index)
@@ -252,24 +264,49 @@ pub(crate) fn drain_of_nodes(
 
 fn drain_of_set(
     set: &Set<'_>,
+    capacities: &Capacities<'_>,
     capacity: &CapacityWithoutNodes,
     drained: &BTreeSet<&str>,
 ) -> PredictedOutcome {
     let stopped = set.units_stopped_without(drained);
     let mut affected = Vec::new();
-    for (index, unit) in set.units.iter().enumerate() {
-        if stopped.contains(&index) {
-            affected.push(AffectedUnit::new(
-                set,
-                unit,
-                capacity,
-                Exposure::SharedNodes,
-            ));
-        } else if unit.groups.iter().any(|group| group.is_on(drained)) {
-            affected.push(AffectedUnit::new(set, unit, capacity, Exposure::Redundant));
-        }
+    for (index, (unit, needs)) in zip(&set.units, &capacities.needs).enumerate() {
+        let groups = Vec::from_iter(unit.groups.iter().filter(|it| it.is_on(drained)));
+        let exposure = if stopped.contains(&index) {
+            Exposure::SharedNodes
+        } else if groups.is_empty() {
+            continue;
+        } else {
+            Exposure::Redundant
+        };
+        let evicted = count(groups.iter().filter(|it| it.is_ready())).into();
+        affected.push(AffectedUnit::new(
+            set, unit, needs, capacity, exposure, evicted,
+        ));
     }
-    drain(&affected)
+    let is_drained = |node: &str| drained.contains(node);
+    within_budgets(drain(&affected), set, capacities.snapshot, is_drained)
+}
+
+/// Accounts for the user's PodDisruptionBudgets in the `outcome` of a drain. An outage remains if
+/// any pod on the drained nodes can be evicted.
+fn within_budgets(
+    outcome: PredictedOutcome,
+    set: &Set<'_>,
+    snapshot: &ClusterIndex<'_>,
+    is_drained: impl Fn(&str) -> bool,
+) -> PredictedOutcome {
+    let budgets = Budgets::of(set, snapshot.cluster);
+    let groups = set.units.iter().flat_map(|unit| &unit.groups);
+    let pods = groups.filter(|it| it.is_ready()).flat_map(Group::pods);
+    let (refused, allowed): (Vec<&Value>, Vec<&Value>) = pods
+        .filter(|pod| is_drained(node_of(pod)))
+        .partition(|pod| budgets.refuse(pod));
+    if !refused.is_empty() && (allowed.is_empty() || outcome.keeps_serving()) {
+        PredictedOutcome::WaitsForBudget
+    } else {
+        outcome
+    }
 }
 
 fn drain(affected: &[AffectedUnit<'_>]) -> PredictedOutcome {
@@ -290,7 +327,8 @@ fn rollout(set: &Set<'_>, capacities: &Capacities<'_>, assumed: bool) -> Predict
     if set.has_partition {
         return PredictedOutcome::Paused;
     }
-    if set.stalls_under_kueue() {
+    let surges = set.units.iter().any(|it| it.limits.max_unavailable == 0);
+    if set.stalls_under_kueue() || (surges && set.names_its_first_group()) {
         return PredictedOutcome::Blocked;
     }
     let needs_group = Vec::from_iter(set.units.iter().map(Unit::needs_added_group));
@@ -301,6 +339,14 @@ fn rollout(set: &Set<'_>, capacities: &Capacities<'_>, assumed: bool) -> Predict
     let keeps_a_slice = set.updating_slices < set.slices.min(old.slices) || set.keeps_one_slice;
     let stopped = if keeps_a_slice {
         PredictedOutcome::Degraded
+    } else if capacities
+        .needs
+        .iter()
+        .any(|it| it.terminating_claim.is_some())
+    {
+        PredictedOutcome::DownUntilClaimExists
+    } else if !capacities.after_restart.iter().all(|it| it.fits(assumed)) {
+        PredictedOutcome::DownUntilCapacity
     } else {
         PredictedOutcome::Down {
             seconds: rollout_outage_seconds(set, has_capacity),
@@ -383,219 +429,4 @@ fn outage(old: &Set<'_>, new: &Set<'_>) -> Outage {
         old: vec![old_counts.collect()],
         ..SliceRollout::default()
     })
-}
-
-/// How a role's groups are exposed to the loss of a node.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Exposure {
-    /// The model keeps serving without the node.
-    Redundant,
-    /// The groups do not run yet, and may be scheduled on one node.
-    Unscheduled,
-    /// The model stops without the drained or lost nodes, which may run several groups.
-    SharedNodes,
-    /// The model depends on a single group of the role.
-    OneGroup,
-}
-
-/// A role or sub-role that is affected by a drain, a crash or a lost node.
-struct AffectedUnit<'a> {
-    set: &'a Set<'a>,
-    unit: &'a Unit<'a>,
-    capacity: &'a CapacityWithoutNodes,
-    exposure: Exposure,
-    load_seconds: Option<i64>,
-    /// `waitForReplacementSeconds`, if that field takes effect.
-    wait_seconds: Option<i64>,
-}
-
-impl<'a> AffectedUnit<'a> {
-    fn new(
-        set: &'a Set<'a>,
-        unit: &'a Unit<'a>,
-        capacity: &'a CapacityWithoutNodes,
-        exposure: Exposure,
-    ) -> Self {
-        Self {
-            set,
-            unit,
-            capacity,
-            exposure,
-            load_seconds: unit.load_seconds(),
-            wait_seconds: unit.wait_seconds().filter(|_| set.controller.runs_lws()),
-        }
-    }
-
-    fn depends_on_node(&self) -> bool {
-        matches!(self.exposure, Exposure::SharedNodes | Exposure::OneGroup)
-    }
-
-    fn drain(&self, assumed: bool) -> PredictedOutcome {
-        let role_groups = self.unit.role_replicas.saturating_mul(self.set.slices);
-        let policy = self.unit.spec.disruption_policy.as_ref();
-        let kept = policy.and_then(|it| min_available(it, u32::try_from(role_groups).ok()?));
-        let kept = u64::from(kept.unwrap_or(0));
-        let Some(evictable) = role_groups.checked_sub(kept) else {
-            return PredictedOutcome::Blocked;
-        };
-        if kept > 0 && self.set.unready_groups(self.unit) >= evictable.max(1) {
-            return PredictedOutcome::WaitsForGroups;
-        }
-        let may_evict_all = evictable >= self.unit.replicas * self.set.slices;
-        let stops_model = may_evict_all && self.depends_on_node();
-        // A rollout of a single group can stop the other group at any time, so the groups on the
-        // drained nodes may soon be the only ones.
-        // Test: `drain_beside_the_surge_group_of_a_rollout_can_stop_the_model`.
-        if self.set.has_active_rollout() && role_groups == 1 && may_evict_all && !stops_model {
-            return PredictedOutcome::MayBeDown;
-        }
-        if self.wait_seconds.is_some() && self.has_uncertain_replacement(assumed) {
-            return if stops_model {
-                PredictedOutcome::MayBeDown
-            } else {
-                PredictedOutcome::Degraded
-            };
-        }
-        if let Some(wait_seconds) = self.wait_seconds
-            && self.capacity.surge_group.fits(assumed)
-        {
-            return match self.load_seconds {
-                _ if evictable == 0 => PredictedOutcome::Serves,
-                None if stops_model => PredictedOutcome::ServesIfLoadedInTime { wait_seconds },
-                Some(load) if load <= wait_seconds => PredictedOutcome::Serves,
-                Some(load) if stops_model => PredictedOutcome::LoadsTooLong {
-                    seconds: load - wait_seconds,
-                    wait_seconds,
-                },
-                None | Some(_) => PredictedOutcome::Degraded,
-            };
-        }
-        if evictable == 0 && self.wait_seconds.is_none() {
-            PredictedOutcome::Blocked
-        } else if stops_model {
-            self.replaced_after(self.delay(planned_stop_seconds(self.unit)), assumed)
-        } else if may_evict_all && self.exposure == Exposure::Unscheduled {
-            PredictedOutcome::MayShareNode
-        } else if may_evict_all {
-            PredictedOutcome::Unprotected
-        } else if evictable == 0
-            || (self.depends_on_node() && !self.capacity.replacement.fits(assumed))
-        {
-            PredictedOutcome::WaitsForCapacity
-        } else {
-            PredictedOutcome::Degraded
-        }
-    }
-
-    /// Returns whether the load time and the free capacity are not enough to tell if a replacement
-    /// is available before the wait of an eviction ends.
-    // Tests: `drain_gets_a_surge_group_unless_a_rollout_is_active`,
-    // `drain_of_a_surge_group_waits_for_its_index`.
-    fn has_uncertain_replacement(&self, assumed: bool) -> bool {
-        // An active rollout can outlast the wait, and an earlier replacement may never load.
-        if self.set.has_active_rollout() || self.set.is_replacing_group() {
-            return true;
-        }
-        // A stopped rollout may release the nodes of its broken groups.
-        let fits = self.unit.has_uniform_groups() && self.capacity.surge_group.fits(assumed);
-        // A surge group is replaced by its index, whose volume may be tied to a drained node.
-        (self.set.is_rolling_out() && !fits)
-            || (self.set.has_surge_eviction() && self.needs_local_volume())
-    }
-
-    fn crash(&self) -> PredictedOutcome {
-        if self.exposure != Exposure::OneGroup {
-            PredictedOutcome::Degraded
-        } else if self.unit.spec.leader_worker_template.recreates_groups() {
-            self.down_after(self.delay(failed_stop_seconds(self.unit)))
-        } else {
-            // The kubelet restarts the container in place, without any controller.
-            PredictedOutcome::Down {
-                seconds: self.load_seconds,
-            }
-        }
-    }
-
-    fn lost_node(&self, assumed: bool) -> PredictedOutcome {
-        match self.exposure {
-            Exposure::Redundant => return PredictedOutcome::Degraded,
-            Exposure::Unscheduled => return PredictedOutcome::MayShareNode,
-            Exposure::SharedNodes | Exposure::OneGroup => {}
-        }
-        let spec = &self.unit.spec;
-        let (policy, template) = (spec.failure_policy.as_ref(), &spec.leader_worker_template);
-        let delay = policy.and_then(|it| it.node_lost_after_seconds(template));
-        let delay = NODE_MONITOR_SECONDS + delay.map_or(EVICTION_SECONDS, i64::from);
-        // A replacement that reuses the old pod names can start only after the old pods are gone.
-        // Upstream also lets a group with new names wait for the pods on the lost node.
-        let ignores_old_pods = spec.group_identity() == GroupIdentity::Hash
-            && (template.recreates_groups() || self.unit.workers() == 0)
-            && !(self.set.controller == Manager::Upstream && waits_for_old_pods(self.unit));
-        if ignores_old_pods {
-            self.replaced_after(delay, assumed)
-        } else if let Some(seconds) = policy.and_then(|it| it.force_delete_after_seconds()) {
-            let until_deleted = grace_seconds(&self.unit.leader).saturating_add(seconds.into());
-            self.replaced_after(delay.saturating_add(until_deleted), assumed)
-        } else {
-            self.lost_index(assumed)
-        }
-    }
-
-    /// Returns the outcome of a lost node if its pods cannot be deleted, so that no replacement can
-    /// reuse their names. Only a surge group (an extra group with new pod names) can then restore
-    /// service.
-    fn lost_index(&self, assumed: bool) -> PredictedOutcome {
-        let spec = &self.unit.spec;
-        let policy = spec.failure_policy.clone().unwrap_or_default();
-        let delay = policy.node_lost_after_seconds(&spec.leader_worker_template);
-        match (self.wait_seconds, delay) {
-            (Some(_), Some(delay)) if self.capacity.surge_group.fits(assumed) => {
-                self.down_after(NODE_MONITOR_SECONDS + i64::from(delay))
-            }
-            _ if self.needs_local_volume() => PredictedOutcome::DownUntilVolumeReturns,
-            (Some(_), Some(_)) => PredictedOutcome::DownUntilCapacity,
-            _ => PredictedOutcome::DownUntilNodeReturns,
-        }
-    }
-
-    fn needs_local_volume(&self) -> bool {
-        let lack = MissingCapacity::LocalVolume;
-        self.capacity.replacement == Capacity::No { lack }
-    }
-
-    /// Returns `stop_seconds` if a recreated group must wait for the old pods to stop, and
-    /// otherwise 0.
-    fn delay(&self, stop_seconds: i64) -> i64 {
-        if waits_for_old_pods(self.unit) || !self.capacity.surge_group.fits(false) {
-            stop_seconds
-        } else {
-            0
-        }
-    }
-
-    /// Returns the outage if the pods of a removed node are recreated after `delay` seconds.
-    fn replaced_after(&self, delay: i64, assumed: bool) -> PredictedOutcome {
-        if self.needs_local_volume() {
-            PredictedOutcome::DownUntilVolumeReturns
-        } else if !self.capacity.replacement.fits(assumed) {
-            PredictedOutcome::DownUntilCapacity
-        } else if !self.capacity.may_stay_in_domain {
-            self.down_after(delay)
-        } else if let Some(deadline) = self.unit.spec.scheduling_deadline() {
-            // If the group lands in its old domain, lws moves it after `schedulingDeadlineSeconds`.
-            self.down_after(delay.saturating_add_unsigned(deadline.as_secs()))
-        } else {
-            PredictedOutcome::MayStayDown
-        }
-    }
-
-    /// Returns the outage if a replacement begins to load after `delay` seconds.
-    fn down_after(&self, delay: i64) -> PredictedOutcome {
-        if self.set.controller == Manager::Stopped {
-            return PredictedOutcome::DownUntilManagerRuns;
-        }
-        PredictedOutcome::Down {
-            seconds: self.load_seconds.map(|load| load.saturating_add(delay)),
-        }
-    }
 }

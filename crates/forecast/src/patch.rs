@@ -1,12 +1,18 @@
-//! Writes the remedies of a forecast as a JSON patch (RFC 6902) for the set's manifest.
+//! Writes the remedies of a forecast as patches for the set's manifest.
+//!
+//! A patch is committed and applied to later versions of the manifest, so it writes single values.
+//! Only a merge patch can do so in an object that may not exist. It cannot address an item of a
+//! list, so roles and containers get a JSON patch (RFC 6902).
+
+use std::iter::once;
 
 use lws_api::names::annotation::OVERRIDES;
 use serde_json::{Value, json};
 
 use super::remedy::Remedy;
 use super::requests::add;
-use super::set::{Manager, annotation_of};
-use lws_core::model::json::{list_at, raw};
+use super::set::{Manager, annotation_of, name_of};
+use lws_core::model::json::{list_at, raw, str_at};
 
 /// The fields of the advice that a DisaggregatedSet has in its own spec, and not in its roles.
 const SET_FIELDS: [&str; 2] = ["maxConcurrentSliceUpdates", "progressDeadlineSeconds"];
@@ -35,60 +41,83 @@ impl PatchTarget {
     }
 }
 
-/// Returns the operations that apply `remedies` to `set`, which is a manifest or a stored set. Only
-/// [`Remedy::Annotate`] and [`Remedy::AddPreStopHook`] have operations.
-///
-/// The patch addresses roles by their position, so it first tests the name of each role.
-pub fn json_patch(set: &Value, remedies: &[&Remedy], target: PatchTarget) -> Vec<Value> {
-    let mut changes = Vec::new();
-    for remedy in remedies {
-        match (remedy, target) {
-            (Remedy::Annotate { overrides, .. }, PatchTarget::Annotation) => {
-                changes.push(annotate(set, overrides));
-            }
-            (Remedy::Annotate { fields, .. }, PatchTarget::Spec) => {
-                changes.extend(set_fields(set, fields));
-            }
-            (Remedy::AddPreStopHook { patch }, _) => changes.extend(patch.iter().cloned()),
-            _ => {}
-        }
-    }
-    if changes.is_empty() {
-        // kustomize rejects an empty patch.
-        return vec![json!({"op": "test", "path": "/kind", "value": set["kind"]})];
-    }
-    let roles = list_at(set, "/spec/roles").iter().enumerate();
-    let tests = roles.map(|(index, role)| {
-        json!({"op": "test", "path": format!("/spec/roles/{index}/name"), "value": role["name"]})
+/// Returns the patch that applies the policies of a [`Remedy::Annotate`] to `set`, which is a
+/// manifest or a stored set. Any other remedy, or none, gives a patch that changes nothing.
+pub fn policy_patch(set: &Value, remedy: Option<&Remedy>, target: PatchTarget) -> Value {
+    let mut patch = json!({
+        "apiVersion": set["apiVersion"],
+        "kind": set["kind"],
+        "metadata": {"name": name_of(set)},
     });
-    tests.chain(changes).collect()
-}
-
-fn annotate(set: &Value, overrides: &str) -> Value {
-    if raw(set, "/metadata/annotations").is_object() {
-        let key = OVERRIDES.replace('/', "~1");
-        add(&format!("/metadata/annotations/{key}"), &json!(overrides))
-    } else {
-        add("/metadata/annotations", &json!({OVERRIDES: overrides}))
-    }
-}
-
-/// Merges `fields` into the spec of a set or of its roles. Each operation sets a whole top-level
-/// field, because the manifest in Git may lack the defaulted objects that a stored set has.
-fn set_fields(set: &Value, fields: &Value) -> Vec<Value> {
-    let roles = list_at(set, "/spec/roles").len();
-    let mut operations = Vec::new();
-    for (name, change) in fields.as_object().into_iter().flatten() {
-        let paths = if roles == 0 || SET_FIELDS.contains(&name.as_str()) {
-            vec![format!("/spec/{name}")]
-        } else {
-            Vec::from_iter((0..roles).map(|index| format!("/spec/roles/{index}/spec/{name}")))
+    if let Some(Remedy::Annotate {
+        overrides, fields, ..
+    }) = remedy
+    {
+        let change = match target {
+            PatchTarget::Annotation => json!({"metadata": {"annotations": {OVERRIDES: overrides}}}),
+            PatchTarget::Spec if list_at(set, "/spec/roles").is_empty() => json!({"spec": fields}),
+            PatchTarget::Spec => return with_role_tests(set, role_operations(set, fields)),
         };
-        for path in paths {
-            let mut value = raw(set, &path).clone();
-            json_patch::merge(&mut value, change);
-            operations.push(add(&path, &value));
+        json_patch::merge(&mut patch, &change);
+    }
+    patch
+}
+
+/// Returns the JSON patch for the `operations` of a [`Remedy::AddPreStopHook`]. It fails if the
+/// containers have moved, or if it would replace a `lifecycle` that was added since.
+pub fn hook_patch(set: &Value, operations: &[Value]) -> Value {
+    let mut guarded = Vec::new();
+    for operation in operations {
+        let path = str_at(operation, "/path");
+        if let Some((container, _)) = path.split_once("/lifecycle") {
+            let name = format!("{container}/name");
+            guarded.extend([test(&name, raw(set, &name)), test(path, &Value::Null)]);
+        }
+        guarded.push(operation.clone());
+    }
+    with_role_tests(set, guarded)
+}
+
+/// Prepends a test of each role's name, because the `operations` address roles by their position.
+fn with_role_tests(set: &Value, operations: Vec<Value>) -> Value {
+    let roles = list_at(set, "/spec/roles").iter().enumerate();
+    let names = roles.map(|(index, it)| test(&format!("/spec/roles/{index}/name"), &it["name"]));
+    // The test of the kind also keeps the patch from being empty, which kustomize rejects.
+    let kind = once(test("/kind", &set["kind"]));
+    kind.chain(names).chain(operations).collect()
+}
+
+/// Returns the operations that merge `fields` into a DisaggregatedSet and its roles.
+fn role_operations(set: &Value, fields: &Value) -> Vec<Value> {
+    let mut operations = Vec::new();
+    for (name, value) in fields.as_object().into_iter().flatten() {
+        if SET_FIELDS.contains(&name.as_str()) {
+            write(set, &format!("/spec/{name}"), value, &mut operations);
+            continue;
+        }
+        for index in 0..list_at(set, "/spec/roles").len() {
+            let path = format!("/spec/roles/{index}/spec/{name}");
+            write(set, &path, value, &mut operations);
         }
     }
     operations
+}
+
+/// Adds the operations that write each single value of `value`. An object that `set` lacks is
+/// created only if it is still absent, so that the patch fails instead of replacing later values.
+fn write(set: &Value, path: &str, value: &Value, operations: &mut Vec<Value>) {
+    match value {
+        Value::Object(fields) if raw(set, path).is_object() => {
+            for (name, value) in fields {
+                write(set, &format!("{path}/{name}"), value, operations);
+            }
+        }
+        Value::Object(_) => operations.extend([test(path, &Value::Null), add(path, value)]),
+        _ => operations.push(add(path, value)),
+    }
+}
+
+/// Builds a `test` operation. In kustomize and Kubernetes, a missing field equals null.
+fn test(path: &str, value: &Value) -> Value {
+    json!({"op": "test", "path": path, "value": value})
 }

@@ -36,11 +36,15 @@ pub(crate) fn add_demand(demand: &mut ResourceAmounts, group: &GroupNeeds<'_>) {
     for pods in &group.pods {
         let total = |amount: &i128| amount.saturating_mul(pods.count.into());
         for (resource, amount) in &pods.requests {
-            for prefix in ["", "count/", "requests."] {
-                add(format!("{prefix}{resource}"), total(amount));
+            add(format!("requests.{resource}"), total(amount));
+            if !pods.devices.contains_key(resource) {
+                add(resource.clone(), total(amount));
+                add(format!("count/{resource}"), total(amount));
             }
         }
-        for (resource, amount) in &pods.limits {
+        // Kubernetes enforces only the entry `requests.NAME` of an extended resource.
+        let limits = pods.limits.iter();
+        for (resource, amount) in limits.filter(|(name, _)| !pods.devices.contains_key(*name)) {
             add(format!("limits.{resource}"), total(amount));
         }
     }

@@ -36,6 +36,8 @@ pub enum Remedy {
     Edit(PolicyChange),
     /// Add nodes or quota.
     AddCapacity,
+    /// Remove the `nodeName` or the host name selector from the templates.
+    AllowOtherNodes,
     /// Instead of adding capacity, set `maxSurge: 0` and `maxUnavailable: 1`. A rollout can then
     /// cause an outage.
     RollInPlace {
@@ -45,7 +47,11 @@ pub enum Remedy {
     },
     /// Set `groupIdentity: Hash` or `forceDeleteAfterSeconds`, so that the pods on a lost node can
     /// be replaced.
-    LeaveLostNodes,
+    LeaveLostNodes {
+        /// Whether `groupIdentity: Hash` helps. It does not with `restartPolicy: None`.
+        #[serde(rename = "hashHelps")]
+        hash_helps: bool,
+    },
     /// Keep the groups of a role on different nodes.
     SpreadGroups,
     /// Run a second group of each role.
@@ -150,7 +156,8 @@ fn needed_changes(
     let shares_local_volume = templates.any(|it| it.shares_local_volume);
     let has_capacity = capacities.each_unit_in(1).fits(assumed)
         && !set.units.iter().any(|it| it.is_queued)
-        && !shares_local_volume;
+        && !shares_local_volume
+        && !set.names_its_first_group();
     let mut changes = Vec::new();
     if lacks_policies {
         changes.push(PolicyChange::AddPolicies);
@@ -171,6 +178,7 @@ fn needed_changes(
         ) || *outcomes.lost_node.given(assumed)
             == PredictedOutcome::DownUntilNodeReturns;
         can_stop
+            && !set.names_its_first_group()
             && capacities
                 .without_node
                 .iter()
@@ -246,7 +254,12 @@ pub(crate) fn others(
         _ => {}
     }
     match outcomes.lost_node.given(true) {
-        PredictedOutcome::DownUntilNodeReturns => remedies.push(Remedy::LeaveLostNodes),
+        PredictedOutcome::DownUntilNodeReturns => {
+            let mut units = set.units.iter();
+            let hash_helps = units
+                .all(|it| it.spec.leader_worker_template.recreates_groups() || it.workers() == 0);
+            remedies.push(Remedy::LeaveLostNodes { hash_helps });
+        }
         PredictedOutcome::DownUntilCapacity => remedies.push(Remedy::AddCapacity),
         _ => {}
     }
@@ -256,6 +269,22 @@ pub(crate) fn others(
         && outcomes.lost_node != PredictedOutcome::Degraded
     {
         remedies.push(Remedy::SpreadGroups);
+    }
+    if set.names_its_first_group() {
+        remedies.retain(|it| !matches!(it, Remedy::AddGroup | Remedy::AddCapacity));
+    }
+    if capacities
+        .needs
+        .iter()
+        .any(|it| it.terminating_claim.is_some())
+    {
+        // No new pod can start, whatever the capacity and the limits.
+        return Vec::new();
+    }
+    if set.units.iter().any(Unit::selects_one_node) {
+        for remedy in remedies.iter_mut().filter(|it| **it == Remedy::AddCapacity) {
+            *remedy = Remedy::AllowOtherNodes;
+        }
     }
     // Without a probe, the rollout that adds the hook would stop the model.
     // Test: `hook_is_advised_only_after_the_probe`.

@@ -9,6 +9,7 @@ use lws_api::disaggregatedset::{DisaggregatedSet, PlacementType};
 use lws_api::leaderworkerset::{LeaderWorkerSet, LeaderWorkerSetSpec, StartupPolicy};
 use lws_api::names::{GROUP_READY, annotation, ds_label, label};
 use lws_api::record::{RolloutPhase, StatusRecord};
+use lws_api::template::PodTemplate;
 use lws_core::model::wire::WirePod;
 use lws_core::model::{Health, IgnoredContainers, Pod, state};
 use serde::Deserialize;
@@ -25,6 +26,8 @@ use lws_core::model::numbers::{count, unsigned};
 use lws_core::model::{Ds, Kind, Lws};
 use lws_core::resources::group_size;
 
+/// The label that has the name of a node.
+const HOSTNAME: &str = "kubernetes.io/hostname";
 /// A set with more groups than this gets no forecast, because the estimate would take too long.
 const MAX_GROUPS: u64 = 10_000;
 /// The recommended `startupDeadlineSeconds`. A start is assumed to take at most this long, unless
@@ -407,6 +410,33 @@ impl<'a> Set<'a> {
         self.subject.kind == Kind::LeaderWorkerSet && self.units.iter().any(stalls)
     }
 
+    /// Returns whether a container's command or environment names a pod of group 0, as in
+    /// `llm-0.llm`. Any other group would then join that pod, and never become ready.
+    pub fn names_its_first_group(&self) -> bool {
+        let leader = format!("{}-0", name_of(self.subject.object));
+        let names_group = |text: &str| {
+            let mut words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '-');
+            words.any(|word| match word.strip_prefix(&leader) {
+                Some(rest) => rest.is_empty() || rest.strip_prefix('-').is_some_and(is_number),
+                None => false,
+            })
+        };
+        let templates = raw(self.subject.object, "/spec/leaderWorkerTemplate");
+        let mut containers = [
+            "/leaderTemplate/spec/containers",
+            "/workerTemplate/spec/containers",
+        ]
+        .into_iter()
+        .flat_map(|list| list_at(templates, list));
+        self.desired_groups() == 1
+            && containers.any(|container| {
+                let values = list_at(container, "/env").iter().map(|it| &it["value"]);
+                let arguments = ["/command", "/args"].map(|list| list_at(container, list));
+                let texts = values.chain(arguments.into_iter().flatten());
+                texts.filter_map(Value::as_str).any(names_group)
+            })
+    }
+
     /// Returns the model's load time in seconds for the slowest role, or `None` if the time is
     /// unknown for any role.
     pub fn load_seconds(&self) -> Option<i64> {
@@ -535,6 +565,15 @@ impl<'a> Unit<'a> {
         })
     }
 
+    /// Returns whether a template names the only node on which its pods can run.
+    pub fn selects_one_node(&self) -> bool {
+        let templates = &self.spec.leader_worker_template;
+        let pods = [templates.leader_template(), &templates.worker_template];
+        pods.map(PodTemplate::to_value).iter().any(|pod| {
+            !node_of(pod).is_empty() || raw(pod, "/spec/nodeSelector")[HOSTNAME].is_string()
+        })
+    }
+
     /// Returns the topology key of exclusive placement, which gives each group its own domain.
     pub fn topology(&self) -> Option<&str> {
         let annotated = annotation_of(&self.leader, annotation::EXCLUSIVE_TOPOLOGY);
@@ -617,7 +656,7 @@ impl<'a> Group<'a> {
         }
     }
 
-    fn is_ready(&self) -> bool {
+    pub fn is_ready(&self) -> bool {
         self.health.is_serving()
     }
 
@@ -630,7 +669,7 @@ impl<'a> Group<'a> {
         Health::of_pods(&leader, std::iter::once(&leader).chain(&workers), ignored)
     }
 
-    fn pods(&self) -> Vec<&'a Value> {
+    pub fn pods(&self) -> Vec<&'a Value> {
         let mut pods = self.workers.clone();
         pods.push(self.leader);
         pods
@@ -693,7 +732,7 @@ fn probe_deadline(pod: &Value) -> Option<i64> {
 fn groups<'a>(pods: &[&'a Value]) -> Vec<Group<'a>> {
     let mut members: BTreeMap<(&str, &str), Vec<&Value>> = BTreeMap::new();
     for &pod in pods {
-        if raw(pod, "/metadata/deletionTimestamp").is_null() {
+        if !is_terminating(pod) {
             let key = (
                 label_of(pod, label::NAME),
                 label_of(pod, label::GROUP_INDEX),
@@ -717,6 +756,10 @@ fn groups<'a>(pods: &[&'a Value]) -> Vec<Group<'a>> {
         }
     }
     groups
+}
+
+fn is_number(text: &str) -> bool {
+    text.parse::<u32>().is_ok()
 }
 
 fn true_since(object: &Value, condition: &str) -> Option<Timestamp> {
@@ -750,4 +793,8 @@ pub(crate) fn label_of<'a>(object: &'a Value, key: &str) -> &'a str {
 
 pub(crate) fn annotation_of<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
     raw(object, "/metadata/annotations")[key].as_str()
+}
+
+pub(crate) fn is_terminating(object: &Value) -> bool {
+    !raw(object, "/metadata/deletionTimestamp").is_null()
 }

@@ -16,6 +16,7 @@ mod drains;
 mod max_unavailable;
 mod patches;
 mod predictions;
+mod successors;
 
 const GPU: &str = "nvidia.com/gpu";
 /// The seconds that every pod in the fixtures took to become ready.
@@ -57,10 +58,11 @@ impl Fixture {
     fn new(kind: Kind, spec: Value) -> Self {
         Self {
             kind,
-            object: json!({"metadata": {"name": "llm", "namespace": "ns"}, "spec": spec}),
+            object: json!({"apiVersion": kind.api_version(), "kind": kind.name(), "metadata": {"name": "llm", "namespace": "ns"}, "spec": spec}),
             cluster: Cluster {
                 nodes: Some(Vec::new()),
                 quotas: Some(Vec::new()),
+                budgets: Some(Vec::new()),
                 ..Cluster::default()
             },
         }
@@ -245,9 +247,22 @@ fn pods_of_other_namespaces_use_capacity() {
     let spec = merged(pod_spec(1), json!({"nodeName": "node-3"}));
     fixture
         .cluster
-        .pods
-        .push(json!({"metadata": {"namespace": "other"}, "spec": spec}));
+        .add_pod(json!({"metadata": {"namespace": "other"}, "spec": spec}));
     assert_eq!(fixture.capacity(), "nodes");
+}
+
+#[test]
+fn pods_without_devices_are_kept_only_as_their_requests() {
+    let mut fixture = Fixture::lws("").with_nodes(2, "");
+    for expected in ["yes", "nodes"] {
+        for _ in 0..55 {
+            fixture
+                .cluster
+                .add_pod(json!({"spec": {"nodeName": "node-3"}}));
+        }
+        assert_eq!(fixture.capacity(), expected);
+    }
+    assert_eq!(fixture.cluster.pods.len(), 2);
 }
 
 #[test]
@@ -255,6 +270,7 @@ fn quota_must_allow_the_whole_group() {
     for (resource, hard, used, expected) in [
         ("requests.nvidia.com/gpu", 32, 16, "yes"),
         ("requests.nvidia.com/gpu", 31, 16, "no"),
+        ("limits.nvidia.com/gpu", 16, 16, "yes"),
         ("pods", 3, 2, "no"),
         ("count/pods", 3, 2, "no"),
         ("count/secrets", 1, 1, "yes"),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 /// An estimate of whether additional pods fit, ordered from best to worst. The estimate ignores
-/// node autoscalers and the pending pods of other workloads.
+/// node autoscalers.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(tag = "answer", rename_all = "camelCase")]
 pub enum Capacity {
@@ -90,4 +90,9 @@ pub enum MissingCapacity {
     },
     /// A pod needs a volume that is tied to the drained or lost node.
     LocalVolume,
+    /// A pod needs a PersistentVolumeClaim that is being deleted.
+    TerminatingClaim {
+        /// The name of the claim.
+        name: String,
+    },
 }

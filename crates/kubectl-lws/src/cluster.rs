@@ -1,5 +1,6 @@
 //! Connects to a cluster, following kubectl's conventions.
 
+use std::env;
 use std::fmt::Debug;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -8,7 +9,6 @@ use anyhow::{Context, Result, ensure};
 use clap::builder::NonEmptyStringValueParser;
 use kube::api::{Api, ApiResource, DynamicObject, ListParams, PostParams};
 use kube::client::ClientBuilder;
-use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::core::NamespaceResourceScope;
 use kube::{Client, Config, Resource};
 use lws_api::disaggregatedset::DisaggregatedSet;
@@ -19,7 +19,7 @@ use lws_core::runtime::with_address;
 use serde::de::DeserializeOwned;
 use tower::util::MapErrLayer;
 
-use crate::{objects, request_timeout};
+use crate::{kubeconfig, objects, request_timeout};
 
 /// The parameters of a create request that is a server-side dry run.
 pub const DRY_RUN: PostParams = PostParams {
@@ -113,37 +113,27 @@ impl Connection {
     /// Returns the `--kubeconfig` and `--context` flags that the user passed, each after a space.
     /// Printed commands repeat them, so that a pasted command does not change another cluster.
     pub fn cluster_flags(&self) -> String {
+        let path = self.kubeconfig.as_ref().map(|path| path.to_string_lossy());
+        let values = [
+            ("kubeconfig", path.as_deref()),
+            ("context", self.context.as_deref()),
+        ];
         let mut flags = String::new();
-        if let Some(path) = &self.kubeconfig {
-            flags += &format!(" --kubeconfig \"{}\"", path.display());
-        }
-        if let Some(context) = &self.context {
-            flags += &format!(" --context \"{context}\"");
+        for (flag, value) in values {
+            // Quoting fails only for a NUL byte, which no argument can contain.
+            if let Some(Ok(quoted)) = value.map(shlex::try_quote) {
+                flags += &format!(" --{flag}={quoted}");
+            }
         }
         flags
     }
 
     async fn config(&self) -> Result<Config> {
-        match self.load_kubeconfig().await {
-            // Fall back to the in-cluster configuration. If that fails too, report the kubeconfig
-            // error, which is more useful.
-            Err(error) if self.context.is_none() && self.kubeconfig.is_none() => {
-                Config::incluster().or(Err(error))
-            }
-            loaded => loaded,
-        }
-    }
-
-    async fn load_kubeconfig(&self) -> Result<Config> {
-        let kubeconfig = self
-            .kubeconfig
-            .as_ref()
-            .map_or_else(Kubeconfig::read, Kubeconfig::read_from)?;
-        let options = KubeConfigOptions {
-            context: self.context.clone(),
-            ..KubeConfigOptions::default()
+        let files = match &self.kubeconfig {
+            Some(path) => vec![path.clone()],
+            None => kubeconfig::default_files(env::var_os("KUBECONFIG"), env::home_dir()),
         };
-        Ok(Config::from_custom_kubeconfig(kubeconfig, &options).await?)
+        kubeconfig::load(&files, self.context.clone(), Config::incluster).await
     }
 }
 
@@ -198,12 +188,12 @@ mod tests {
         assert_eq!(Connection::default().cluster_flags(), "");
         let connection = Connection {
             kubeconfig: Some("my clusters/east".into()),
-            context: Some("gpu".into()),
+            context: Some("prod$eu".into()),
             ..Connection::default()
         };
         assert_eq!(
             connection.cluster_flags(),
-            r#" --kubeconfig "my clusters/east" --context "gpu""#
+            " --kubeconfig='my clusters/east' --context='prod$eu'"
         );
     }
 

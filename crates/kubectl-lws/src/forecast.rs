@@ -7,7 +7,7 @@ use std::process::ExitCode;
 
 use anyhow::{Result, bail, ensure};
 use clap::ValueEnum;
-use lws_forecast::{Manager, NoForecast, PatchTarget};
+use lws_forecast::{Manager, NoForecast, PatchTarget, PredictedOutcome};
 use serde_json::json;
 
 use crate::admission;
@@ -22,18 +22,20 @@ use crate::prediction::{Entry, Prediction, Report, advice, render, subject};
 const MODEL_STOPS: u8 = 2;
 /// The exit code of `--node` if it is unknown whether the drain would stop a model.
 const UNKNOWN: u8 = 3;
+/// The exit code of `--node` if the models would keep serving, but the drain may not end.
+const DRAIN_WAITS: u8 = 4;
 
 const EXAMPLES: &str = "Examples:
   kubectl lws forecast -A                   One row for each set in the cluster
   kubectl lws forecast llm                  The details and the remedies for one set
   kubectl lws forecast -f llm.yaml          The same for a manifest
-  kubectl lws forecast llm --patch          The remedies as a JSON patch for kustomize
+  kubectl lws forecast llm --patch          The policies as a patch for kustomize
   kubectl lws forecast --node a --node b    The result of draining these nodes
 
 The command only reads. It also works while the upstream controller manages the cluster.
 
-With --node, the exit code is 2 if a model would stop, and 3 if that is unknown. It is 0 if all
-models keep serving, even if the drain would have to wait. It is 1 if the command fails.";
+With --node, the exit code is 0 if all models keep serving and the drain ends. It is 2 if a model
+would stop, 3 if that is unknown, and 4 if the drain may not end. It is 1 if the command fails.";
 
 /// Arguments of `kubectl lws forecast`.
 #[derive(clap::Args)]
@@ -55,9 +57,12 @@ pub struct Arguments {
     /// namespace. Can be repeated.
     #[arg(long, value_name = "NAME", conflicts_with = "filename")]
     node: Vec<String>,
-    /// Print the remedies of one set as a JSON patch for kustomize.
+    /// Print the advised policies of one set as a patch for kustomize. It restarts no pod.
     #[arg(long, requires = "named", conflicts_with_all = ["node", "output"])]
     patch: bool,
+    /// With --patch, print the patch that adds a preStop hook instead. It starts a rollout.
+    #[arg(long, requires = "patch", conflicts_with = "patch_target")]
+    hook: bool,
     /// Where the patch puts the policies. Defaults to the spec, unless the set has the overrides
     /// annotation or an owner, or upstream's CRDs are installed.
     #[arg(long, value_enum, requires = "patch")]
@@ -100,7 +105,7 @@ pub async fn run(
 
     let (width, flags) = (output::width(), connection.cluster_flags());
     let text = if arguments.patch {
-        patch(&report, &selected, arguments.patch_target)?
+        patch(&report, &selected, arguments.patch_target, arguments.hook)?
     } else if arguments.name.is_empty() && is_applied {
         if arguments.selector.is_none() {
             report.omit(NoForecast::Child);
@@ -156,6 +161,8 @@ async fn run_for_drain(
         Some("cannot list the sets of other namespaces, so the effect on them is unknown")
     } else if report.sets.is_empty() && reading.cluster.nodes.is_none() {
         Some("cannot list the nodes, so a misspelled name would go unnoticed")
+    } else if !report.sets.is_empty() && reading.cluster.budgets.is_none() {
+        Some("cannot list the PodDisruptionBudgets, so it is unknown whether the drain would end")
     } else {
         None
     };
@@ -205,8 +212,14 @@ async fn select(
     fetch::sets(&cluster.client, namespace, selector).await
 }
 
-/// Formats the remedies of the report's only set as a JSON patch for its `source` object.
-fn patch(report: &Report, sources: &[Manifest], target: Option<Target>) -> Result<String> {
+/// Formats the remedies of the report's only set as a patch for its source object: the
+/// policies, or the `preStop` hook if `is_for_hook`.
+fn patch(
+    report: &Report,
+    sources: &[Manifest],
+    target: Option<Target>,
+    is_for_hook: bool,
+) -> Result<String> {
     let ([entry], [source]) = (report.sets.as_slice(), sources) else {
         bail!("--patch needs exactly one set, but got {}", sources.len());
     };
@@ -215,6 +228,9 @@ fn patch(report: &Report, sources: &[Manifest], target: Option<Target>) -> Resul
         Prediction::NoForecast(reason) => bail!("{} {}", entry.name, render::no_forecast(*reason)),
     };
     ensure!(report.manager != Manager::Stopped, render::STOPPED);
+    if is_for_hook {
+        return advice::hook(forecast, &source.object, report.manager);
+    }
     let target = match target {
         Some(Target::Annotation) => PatchTarget::Annotation,
         Some(Target::Spec) => PatchTarget::Spec,
@@ -223,18 +239,29 @@ fn patch(report: &Report, sources: &[Manifest], target: Option<Target>) -> Resul
     advice::patch(forecast, &source.object, target, report.manager)
 }
 
-/// Returns the exit code for a drain. `is_complete` is false if the drain may affect other sets.
+/// Returns the exit code for a drain. `is_complete` is false if a needed list was denied.
 fn drain_exit_code(affected: &[Entry], is_complete: bool) -> u8 {
-    let mut code = if is_complete { 0 } else { UNKNOWN };
-    for entry in affected {
-        match &entry.prediction {
-            Prediction::Forecast(it) if it.outcomes.drain.is_outage() => return MODEL_STOPS,
-            Prediction::Forecast(it) if it.outcomes.drain.keeps_serving() => {}
-            Prediction::NoForecast(NoForecast::NoGroups | NoForecast::NotServing) => {}
-            Prediction::Forecast(_) | Prediction::NoForecast(_) => code = UNKNOWN,
-        }
+    let mut codes = Vec::from_iter(affected.iter().map(|entry| match &entry.prediction {
+        Prediction::Forecast(it) => exit_code_of(&it.outcomes.drain),
+        Prediction::NoForecast(NoForecast::NoGroups) => 0,
+        // A set that does not serve can recover before the drain reaches its pods.
+        Prediction::NoForecast(_) => UNKNOWN,
+    }));
+    codes.extend((!is_complete).then_some(UNKNOWN));
+    let mut by_severity = [MODEL_STOPS, UNKNOWN, DRAIN_WAITS].into_iter();
+    by_severity.find(|code| codes.contains(code)).unwrap_or(0)
+}
+
+fn exit_code_of(drain: &PredictedOutcome) -> u8 {
+    if drain.is_safe() {
+        0
+    } else if drain.is_outage() {
+        MODEL_STOPS
+    } else if drain.keeps_serving() {
+        DRAIN_WAITS
+    } else {
+        UNKNOWN
     }
-    code
 }
 
 #[cfg(test)]

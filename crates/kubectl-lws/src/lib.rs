@@ -9,12 +9,14 @@ mod cli;
 mod cluster;
 mod completion;
 mod doctor;
+mod dropped_fields;
 mod duration;
 #[cfg(test)]
 mod examples;
 #[cfg(test)]
 mod fixtures;
 mod forecast;
+mod kubeconfig;
 mod logs;
 mod manager;
 mod manifest;

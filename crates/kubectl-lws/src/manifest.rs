@@ -1,16 +1,24 @@
 //! Reads multi-document YAML or JSON manifests from files and directories.
 
 use std::ffi::OsStr;
+use std::fs::{self, File};
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
-use std::{fs, io};
 
-use anyhow::{Context, Result, bail};
-use lws_api::names::{DS_GROUP, GROUP};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use lws_core::admission::set::spelling::simplify;
 use lws_core::model::json::str_at;
 use serde_json::Value;
+use serde_saphyr::Error;
 
 use crate::cluster::Kind;
+
+/// The largest file, in MiB.
+const MAX_MEBIBYTES: u64 = 32;
+/// The deepest nesting of maps and lists in a file.
+const MAX_DEPTH: usize = 64;
+/// The most keys, values, maps and lists in a file, after its aliases are expanded.
+const MAX_VALUES: usize = 1_000_000;
 
 /// A LeaderWorkerSet or DisaggregatedSet from a manifest.
 #[derive(Clone, Debug, PartialEq)]
@@ -69,11 +77,35 @@ fn files(path: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(files)
 }
 
-fn text(file: &Path) -> io::Result<String> {
-    if file == Path::new("-") {
-        io::read_to_string(io::stdin())
+fn text(file: &Path) -> Result<String> {
+    let source: Box<dyn Read> = if file == Path::new("-") {
+        Box::new(io::stdin())
     } else {
-        fs::read_to_string(file)
+        Box::new(File::open(file)?)
+    };
+    let (limit, mut bytes) = (MAX_MEBIBYTES << 20, Vec::new());
+    source.take(limit + 1).read_to_end(&mut bytes)?;
+    ensure!(
+        u64::try_from(bytes.len())? <= limit,
+        "it is larger than {MAX_MEBIBYTES} MiB; split it"
+    );
+    String::from_utf8(bytes).context("it is not UTF-8; save it with that encoding")
+}
+
+/// Replaces the parser's message for an exceeded limit with one that states the limits.
+fn explain(error: Error) -> anyhow::Error {
+    let mut cause = &error;
+    while let Error::WithSnippet { error, .. } | Error::AliasError { error, .. } = cause {
+        cause = error;
+    }
+    match cause {
+        Error::Budget { .. }
+        | Error::AliasReplayLimitExceeded { .. }
+        | Error::AliasReplayStackDepthExceeded { .. } => anyhow!(
+            "it has more than {MAX_DEPTH} levels of nesting, or more than {MAX_VALUES} keys and \
+             values after its aliases are expanded"
+        ),
+        _ => error.into(),
     }
 }
 
@@ -83,12 +115,24 @@ pub fn parse(text: &str) -> Result<Vec<Manifest>> {
     // Parse like kubectl: `0755` is octal as in YAML 1.1, and the last of two equal keys wins.
     options.legacy_octal_numbers = true;
     options.duplicate_keys = serde_saphyr::DuplicateKeyPolicy::LastWins;
+    // The parser's defaults refuse the output of a large kustomization. Only the depth and the
+    // number of values are limited, which also bound the documents and the aliases.
+    if let Some(budget) = &mut options.budget {
+        budget.max_depth = MAX_DEPTH;
+        budget.max_nodes = MAX_VALUES;
+        budget.max_events = 4 * MAX_VALUES;
+        budget.max_documents = MAX_VALUES;
+        budget.max_aliases = MAX_VALUES;
+        budget.max_anchors = MAX_VALUES;
+        budget.max_merge_keys = MAX_VALUES;
+        budget.enforce_alias_anchor_ratio = false;
+    }
     let json: Result<Vec<Value>, _> = serde_json::Deserializer::from_str(text)
         .into_iter()
         .collect();
     let documents: Vec<Value> = match json {
         Ok(documents) => documents,
-        Err(_) => serde_saphyr::from_multiple_with_options(text, options)?,
+        Err(_) => serde_saphyr::from_multiple_with_options(text, options).map_err(explain)?,
     };
     let mut manifests = Vec::new();
     for mut document in documents {
@@ -104,22 +148,21 @@ pub fn parse(text: &str) -> Result<Vec<Manifest>> {
     Ok(manifests)
 }
 
-/// Converts an object to a [`Manifest`]. Returns `None` for other kinds, and fails on an
-/// unsupported `apiVersion`.
+/// Converts an object to a [`Manifest`]. Returns `None` for other kinds. Fails if only the case of
+/// the kind or the `apiVersion` is wrong.
 fn to_manifest(object: Value) -> Result<Option<Manifest>> {
-    let text = |pointer: &str| str_at(&object, pointer);
-    let (group, version) = text("/apiVersion").split_once('/').unwrap_or_default();
-    let kind = match (group, text("/kind")) {
-        (GROUP, "LeaderWorkerSet") => Kind::LeaderWorkerSet,
-        (DS_GROUP, "DisaggregatedSet") => Kind::DisaggregatedSet,
-        _ => return Ok(None),
+    let (version, name) = (str_at(&object, "/apiVersion"), str_at(&object, "/kind"));
+    let is_meant = |kind: &Kind| kind.to_string().eq_ignore_ascii_case(name);
+    let Some(kind) = Kind::ALL.into_iter().find(is_meant) else {
+        return Ok(None);
     };
-    if version != "v1" {
-        bail!(
-            "{kind} has unsupported apiVersion {}; use v1",
-            text("/apiVersion")
-        );
-    }
+    let expected = kind.resource();
+    ensure!(name == expected.kind, "unknown kind {name:?}; use {kind}");
+    ensure!(
+        version == expected.api_version,
+        "{kind} has unsupported apiVersion {version:?}; use {}",
+        expected.api_version
+    );
     Ok(Some(Manifest { kind, object }))
 }
 
@@ -187,8 +230,43 @@ metadata: {name: c, namespace: prod}
     }
 
     #[test]
-    fn rejects_other_api_versions() {
-        let text = "{apiVersion: leaderworkerset.x-k8s.io/v2, kind: LeaderWorkerSet}";
-        assert!(parse(text).is_err());
+    fn names_a_wrong_kind_or_api_version() {
+        for (version, kind, expected) in [
+            (
+                "leaderworkerset.x-k8s.io/v2",
+                "LeaderWorkerSet",
+                "/v2\"; use",
+            ),
+            (
+                "apps/v1",
+                "DisaggregatedSet",
+                "use disaggregatedset.x-k8s.io/v1",
+            ),
+            (
+                "leaderworkerset.x-k8s.io/v1",
+                "LeaderworkerSet",
+                "\"LeaderworkerSet\"; use",
+            ),
+        ] {
+            let error = parse(&format!("{{apiVersion: {version}, kind: {kind}}}")).unwrap_err();
+            assert!(error.to_string().contains(expected), "{error}");
+        }
+    }
+
+    #[test]
+    fn accepts_many_documents_and_aliases() {
+        parse(&"kind: Service\n---\n".repeat(1100)).unwrap();
+        parse(&format!("a: &a {{b: c}}\nd: [{}]", "*a, ".repeat(120))).unwrap();
+    }
+
+    #[test]
+    fn states_the_limits_that_a_file_exceeds() {
+        let level = |n: u32| format!("a{}: &a{0} [{}]\n", n + 1, format!("*a{n}, ").repeat(10));
+        let aliases = format!("a0: &a0 x\n{}", String::from_iter((0..9).map(level)));
+        let nested = format!("a: {}{}", "[".repeat(100), "]".repeat(100));
+        for text in [aliases, nested] {
+            let error = parse(&text).unwrap_err().to_string();
+            assert!(error.contains("64 levels of nesting"), "{error}");
+        }
     }
 }

@@ -10,6 +10,7 @@ pub mod render;
 
 use std::slice::from_ref;
 
+use futures::future::try_join_all;
 use lws_core::model::json::str_at;
 use lws_forecast::{self as forecast, Forecast, Manager, NoForecast, Subject};
 use serde::Serialize;
@@ -132,65 +133,48 @@ impl Serialize for Section {
 }
 
 impl Section {
-    /// Makes the forecast for a stored set. Returns `None` if the set has no forecast, or if the
-    /// cluster cannot be read.
+    /// Makes the forecast for each stored set, from one reading of the cluster. A set gets `None` if
+    /// it has no forecast, or if the cluster cannot be read.
     pub async fn for_stored(
         connection: &Connection,
         cluster: &Cluster,
-        name: &ObjectName,
-    ) -> Option<Self> {
-        let set = fetch::set(cluster, name).await.ok()?;
-        let reading = fetch::read(&cluster.client, from_ref(&set), Patience::Short)
-            .await
-            .ok()?;
-        Self::new(
-            &set,
-            subject(&set, true, None),
-            &reading,
-            connection.cluster_flags(),
-        )
+        names: &[ObjectName],
+    ) -> Vec<Option<Self>> {
+        let read = async {
+            let sets = try_join_all(names.iter().map(|name| fetch::set(cluster, name))).await?;
+            let reading = fetch::read(&cluster.client, &sets, Patience::Short).await?;
+            let subjects = Vec::from_iter(sets.iter().map(|set| subject(set, true, None)));
+            anyhow::Ok(Report::new(&sets, &subjects, &reading, &[]))
+        };
+        let Ok(Report { manager, sets }) = read.await else {
+            return vec![None; names.len()];
+        };
+        let section = |entry| Self::from_entry(entry, manager, connection.cluster_flags());
+        sets.into_iter().map(section).collect()
     }
 
     /// Makes the forecast for a manifest after admission. `rolls_from` is the stored set that the
     /// manifest would replace, if that starts a rollout.
-    pub async fn for_manifest(
-        connection: &Connection,
-        cluster: &Cluster,
+    pub fn for_manifest(
         set: &Manifest,
         rolls_from: Option<&Value>,
+        reading: &Reading,
+        flags: String,
     ) -> Option<Self> {
-        let reading = fetch::read(&cluster.client, from_ref(set), Patience::Short).await;
-        let reading = reading.unwrap_or_else(|_| Reading::offline());
-        Self::new(
-            set,
-            subject(set, false, rolls_from),
-            &reading,
-            connection.cluster_flags(),
-        )
+        let subjects = [subject(set, false, rolls_from)];
+        let mut report = Report::new(from_ref(set), &subjects, reading, &[]);
+        Self::from_entry(report.sets.pop()?, reading.manager, flags)
     }
 
     /// Like [`Self::for_manifest`], but without contacting a cluster.
     pub fn offline(set: &Manifest, rolls_from: Option<&Value>) -> Option<Self> {
-        Self::new(
-            set,
-            subject(set, false, rolls_from),
-            &Reading::offline(),
-            String::new(),
-        )
+        Self::for_manifest(set, rolls_from, &Reading::offline(), String::new())
     }
 
-    pub fn new(
-        set: &Manifest,
-        subject: Subject<'_>,
-        reading: &Reading,
-        flags: String,
-    ) -> Option<Self> {
-        let entry = Report::new(from_ref(set), &[subject], reading, &[])
-            .sets
-            .pop()?;
+    fn from_entry(entry: Entry, manager: Manager, flags: String) -> Option<Self> {
         matches!(entry.prediction, Prediction::Forecast(_)).then_some(Self {
             entry,
-            manager: reading.manager,
+            manager,
             flags,
         })
     }

@@ -27,6 +27,7 @@ use crate::admission::{self, AssumedConfig};
 use crate::cluster::{Cluster, Connection, Kind};
 use crate::manifest::{self, Manifest};
 use crate::output::{self, Colors, Format};
+use crate::prediction::fetch::{Patience, Reading, read};
 use crate::prediction::{Section, WithForecast};
 
 const EXAMPLES: &str = "Examples:
@@ -79,8 +80,9 @@ pub async fn run(
         }
     } else {
         let cluster = connection.connect().await?;
+        let reading = read_cluster(&cluster, &manifests).await;
         for new in &manifests {
-            reports.push(live(connection, &cluster, new).await?);
+            reports.push(live(connection, &cluster, new, &reading).await?);
         }
     }
     let text = output::format(&reports, arguments.output, || {
@@ -137,11 +139,23 @@ fn offline(
     Ok(WithForecast { report, forecast })
 }
 
+/// Reads what the forecasts of all manifests need. If that fails, they are made without it.
+async fn read_cluster(cluster: &Cluster, manifests: &[Manifest]) -> Reading {
+    let mut sets = manifests.to_vec();
+    for set in sets.iter_mut().filter(|set| set.namespace().is_none()) {
+        let metadata = json!({"metadata": {"namespace": cluster.namespace}});
+        json_patch::merge(&mut set.object, &metadata);
+    }
+    let reading = read(&cluster.client, &sets, Patience::Short).await;
+    reading.unwrap_or_else(|_| Reading::offline())
+}
+
 /// Previews an update of the live object, or a creation.
 async fn live(
     connection: &Connection,
     cluster: &Cluster,
     manifest: &Manifest,
+    reading: &Reading,
 ) -> Result<WithForecast<Report>> {
     let kind = manifest.kind;
     let cluster = &Cluster {
@@ -168,6 +182,6 @@ async fn live(
     }
     let rolls_from = old.as_ref().filter(|_| report.restarts_pods == Some(true));
     let set = Manifest { kind, object: new };
-    let forecast = Section::for_manifest(connection, cluster, &set, rolls_from).await;
+    let forecast = Section::for_manifest(&set, rolls_from, reading, connection.cluster_flags());
     Ok(WithForecast { report, forecast })
 }

@@ -85,8 +85,16 @@ pub async fn run(
             return list(&cluster, arguments, lists_ds, colors).await;
         }
         let mut reports = Vec::new();
-        for name in &names {
-            reports.push(describe(connection, &cluster, name, arguments, colors).await?);
+        // Skip the forecast with `--watch`, because it would list all pods of the cluster after
+        // every change.
+        let forecasts = if arguments.watch {
+            vec![None; names.len()]
+        } else {
+            Section::for_stored(connection, &cluster, &names).await
+        };
+        let mut reader = fetch::Reader::new(&cluster, connection.cluster_flags()).await?;
+        for (name, forecast) in names.iter().zip(forecasts) {
+            reports.push(describe(&mut reader, name, forecast, arguments.output, colors).await?);
         }
         Ok(reports.join(separator))
     };
@@ -155,25 +163,17 @@ async fn list(
 }
 
 async fn describe(
-    connection: &Connection,
-    cluster: &Cluster,
+    reader: &mut fetch::Reader<'_>,
     name: &ObjectName,
-    arguments: &Arguments,
+    forecast: Option<Section>,
+    format: Format,
     colors: Colors,
 ) -> Result<String> {
-    let format = arguments.output;
-    // Skip the forecast with `--watch`, because it would list all pods of the cluster after every
-    // change.
-    let forecast = if arguments.watch {
-        None
-    } else {
-        Section::for_stored(connection, cluster, name).await
-    };
     let view = View::new(format, colors);
-    let target = name.to_args(&cluster.namespace) + &connection.cluster_flags();
+    let target = reader.target(name);
     match name.kind {
         Kind::LeaderWorkerSet => {
-            let report = report::report(&fetch::lws(cluster, name).await?);
+            let report = reader.lws(name).await?;
             let full = WithForecast {
                 report: &report,
                 forecast,
@@ -186,7 +186,7 @@ async fn describe(
             })
         }
         Kind::DisaggregatedSet => {
-            let roles = fetch::roles(cluster, name).await?;
+            let roles = reader.roles(name).await?;
             let full = WithForecast {
                 report: &roles,
                 forecast,

@@ -1,7 +1,7 @@
 //! Mutates a new pod of a LeaderWorkerSet.
 //!
 //! All pods of a StatefulSet or ReplicaSet come from one template, so whatever differs between
-//! groups has to be added at admission. Only [`PodRequest::has_disruption_policy`] and
+//! groups has to be added at admission. Only [`PodRequest::needs_readiness_gate`] and
 //! [`PodRequest::avoided_nodes`] come from the cache. Everything else is read from the pod, so a
 //! stale cache cannot give it the wrong group or index.
 

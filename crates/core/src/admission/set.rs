@@ -11,6 +11,7 @@ pub mod lws;
 mod misspelled_keys;
 pub mod overrides;
 mod pause;
+mod pod_limits;
 pub mod restart_time;
 pub mod schema;
 pub mod spelling;
@@ -119,6 +120,9 @@ pub fn validate(
     if !is_terminating(new) && !requester::is_controller(field_manager) {
         write_back::warn_of_removed_fields(kind, new, old, &mut errors);
         overrides::check(kind, new, old, &mut errors);
+        if errors.is_empty() {
+            pod_limits::check(new, old, &mut errors);
+        }
     }
     errors
 }

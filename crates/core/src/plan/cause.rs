@@ -34,7 +34,7 @@ pub struct PodFailureCause {
 /// The ways in which a pod can fail. Never rename a variant, because the annotation `group-failure`
 /// stores its name.
 ///
-/// To add one, describe it in [`Self::rule`], and detect it in `controllers/group/detect.rs`.
+/// To add one, describe it in `Self::rule`, and detect it in `controllers/group/detect.rs`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, strum::EnumIter)]
 pub enum FailureKind {
     /// A container restarted.

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::NoForecast;
-use crate::PredictedOutcome::{MayBeDown, MayLoseCapacity};
+use crate::PredictedOutcome::{MayBeDown, MayLoseCapacity, WaitsForBudget};
 
 impl Fixture {
     /// Returns the outcome of draining `nodes` for this set and for each of the `others`.
@@ -111,5 +111,73 @@ fn drain_beside_the_surge_group_of_a_rollout_can_stop_the_model() {
     fixture.make_unready(0);
     for node in ["node-0", "node-2"] {
         assert_eq!(fixture.drain(&[], &[node]), [Ok(MayBeDown)], "{node}");
+    }
+}
+
+#[test]
+fn pending_pod_can_take_the_free_nodes() {
+    let leader = json!({"metadata": {
+        "labels": {label::NAME: "other", label::WORKER_INDEX: "0"},
+        "annotations": {annotation::SIZE: "2"},
+    }});
+    let gate = |name: &str| json!({"spec": {"schedulingGates": [{"name": name}]}});
+    let gated_leader = merged(leader.clone(), gate(lws_api::names::REPLACEMENT_GATE));
+    let placed_leader = merged(leader, yaml("spec: {nodeName: node-2}"));
+    for (pod, free, expected) in [
+        (json!({}), 2, MayLoseCapacity),
+        (json!({}), 3, Serves),
+        (yaml("spec: {nodeSelector: {pool: b}}"), 2, Serves),
+        (json!({"spec": pod_spec(9)}), 2, Serves),
+        (gate("kueue.x-k8s.io/admission"), 2, Serves),
+        (gated_leader.clone(), 3, MayLoseCapacity),
+        (gated_leader, 4, Serves),
+        (placed_leader.clone(), 3, MayLoseCapacity),
+        (placed_leader, 4, Serves),
+    ] {
+        let mut fixture = Fixture::lws(WAIT).with_nodes(free, "");
+        let pod = merged(json!({"spec": pod_spec(8)}), pod);
+        fixture.cluster.add_pod(pod.clone());
+        assert_eq!(
+            fixture.drain(&[], &["node-0"]),
+            [Ok(expected)],
+            "{free} {pod}"
+        );
+    }
+}
+
+#[test]
+fn budget_of_the_user_can_hold_a_drain() {
+    let budget = |labels: Value, allowed: u32| {
+        json!({
+            "metadata": {"namespace": "ns"},
+            "spec": {"selector": {"matchLabels": labels}},
+            "status": {"disruptionsAllowed": allowed},
+        })
+    };
+    let (closed, open) = (budget(json!({}), 0), budget(json!({}), 1));
+    let of_leaders = budget(json!({label::WORKER_INDEX: "0"}), 0);
+    let foreign = merged(closed.clone(), yaml("metadata: {namespace: other}"));
+    let of_policy = yaml("metadata: {ownerReferences: [{kind: LeaderWorkerSet}]}");
+    for (fields, budgets, expected) in [
+        (WAIT, vec![closed.clone()], WaitsForBudget),
+        (WAIT, vec![of_leaders.clone()], WaitsForBudget),
+        (WAIT, vec![open.clone(), open.clone()], WaitsForBudget),
+        (WAIT, vec![open, foreign], Serves),
+        (WAIT, vec![merged(closed.clone(), of_policy)], Serves),
+        ("", vec![closed], WaitsForBudget),
+        ("", vec![of_leaders], down(LOAD)),
+    ] {
+        let mut fixture = Fixture::lws(fields).with_nodes(2, "");
+        fixture.cluster.budgets = Some(budgets.clone());
+        let found = fixture.drain(&[], &["node-0", "node-1"]);
+        assert_eq!(found, [Ok(expected)], "{fields} {budgets:?}");
+    }
+}
+
+#[test]
+fn drain_of_more_groups_than_may_stop_needs_capacity() {
+    for (free, expected) in [(0, WaitsForCapacity), (2, Degraded)] {
+        let fixture = Fixture::lws("replicas: 3, disruptionPolicy: {}").with_nodes(free, "");
+        assert_eq!(fixture.drain(&[], &["node-0", "node-2"]), [Ok(expected)]);
     }
 }

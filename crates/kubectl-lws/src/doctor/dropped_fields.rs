@@ -3,18 +3,16 @@
 
 use std::collections::BTreeSet;
 
-use anyhow::Result;
-use kube::api::{Api, ApiResource, DynamicObject, GroupVersionKind, ListParams};
+use kube::api::{ApiResource, ListParams};
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::ds_label;
 use lws_core::model::Lws;
-use lws_core::plan::dropped_fields::with_free_name;
-use lws_core::status::template_check;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::outcome::Check;
 use super::stored;
-use crate::cluster::{Cluster, DRY_RUN};
+use crate::cluster::Cluster;
+use crate::dropped_fields::dropped_fields;
 use crate::output::format_error;
 
 const AREA: &str = "dropped fields";
@@ -50,25 +48,6 @@ pub async fn checks(cluster: &Cluster) -> Vec<Check> {
 }
 
 /// Creates the workloads of a group in dry runs, and returns the fields that the API server drops.
-async fn dropped_fields(cluster: &Cluster, lws: &Lws) -> Result<BTreeSet<String>> {
-    let mut fields = BTreeSet::new();
-    for (target, body) in template_check::objects(lws, "doctor") {
-        let Some(expected) = template_check::expected_template(&body) else {
-            continue;
-        };
-        let kind = GroupVersionKind::gvk("apps", "v1", target.kind.name());
-        let api = Api::<DynamicObject>::namespaced_with(
-            cluster.client.clone(),
-            &target.key.namespace,
-            &ApiResource::from_gvk(&kind),
-        );
-        let workload = serde_json::from_value(with_free_name(&body))?;
-        let answer: Value = api.create(&DRY_RUN, &workload).await?.data;
-        fields.extend(expected.dropped_from(&answer));
-    }
-    Ok(fields)
-}
-
 /// Names the object that the user must edit: the set itself, or its DisaggregatedSet and role.
 fn describe(lws: &Lws) -> String {
     match lws.meta.ds_key() {

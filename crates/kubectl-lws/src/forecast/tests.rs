@@ -4,7 +4,8 @@ use lws_forecast::{Cluster, OVERRIDES_WITHOUT_CAPACITY};
 use serde_json::{Value, json};
 
 use super::{
-    MODEL_STOPS, Manager, Report, UNKNOWN, drain_exit_code, patch, render, subject, table,
+    DRAIN_WAITS, MODEL_STOPS, Manager, NoForecast, Prediction, Report, UNKNOWN, drain_exit_code,
+    exit_code_of, patch, render, subject, table,
 };
 use crate::admission::mutated;
 use crate::fixtures::{ds_manifest, lws_manifest, merged};
@@ -66,6 +67,7 @@ fn running(
         nodes: free.map(|free| (0..groups + free).map(node).collect()),
         pods: (0..groups).map(pod).collect(),
         quotas: Some(Vec::new()),
+        budgets: Some(Vec::new()),
         ..Cluster::default()
     };
     let (reading, sets) = (Reading { manager, cluster }, [set.clone()]);
@@ -158,16 +160,51 @@ fn exit_code_says_whether_a_drain_stops_a_model() {
 }
 
 #[test]
+fn exit_code_is_not_0_if_the_drain_may_not_end() {
+    use lws_forecast::PredictedOutcome::{
+        Blocked, Degraded, DependsOnCapacity, WaitsForBudget, WaitsForCapacity, WaitsForGroups,
+    };
+    let may_wait = DependsOnCapacity {
+        with_capacity: Box::new(Degraded),
+        without_capacity: Box::new(WaitsForCapacity),
+    };
+    for outcome in [
+        Blocked,
+        WaitsForBudget,
+        WaitsForCapacity,
+        WaitsForGroups,
+        may_wait,
+    ] {
+        assert_eq!(exit_code_of(&outcome), DRAIN_WAITS, "{outcome:?}");
+    }
+}
+
+#[test]
+fn exit_code_is_unknown_while_a_set_does_not_serve() {
+    let (mut report, _) = running(1, Some(1), Manager::Running, &["node-0".to_owned()]);
+    report.sets[0].prediction = Prediction::NoForecast(NoForecast::NotServing);
+    assert_eq!(drain_exit_code(&report.sets, true), UNKNOWN);
+}
+
+#[test]
+fn only_the_patch_of_the_hook_changes_the_templates() {
+    let (report, set) = running(1, Some(1), Manager::Running, &[]);
+    for is_for_hook in [false, true] {
+        let text = patch(&report, std::slice::from_ref(&set), None, is_for_hook).unwrap();
+        assert_eq!(text.contains("leaderWorkerTemplate"), is_for_hook, "{text}");
+        assert_eq!(text.contains("disruptionPolicy"), !is_for_hook, "{text}");
+    }
+}
+
+#[test]
 fn patch_for_unknown_capacity_has_the_alternative_as_a_comment() {
     let (report, mut set) = running(1, None, Manager::Running, &[]);
-    let text = patch(&report, &[set.clone()], None).unwrap();
+    let text = patch(&report, &[set.clone()], None, false).unwrap();
     assert!(
         text.contains("# Alternatively, if the cluster is full"),
         "{text}"
     );
-    let operations: Value = serde_saphyr::from_str(&text).unwrap();
-    let operations: json_patch::Patch = serde_json::from_value(operations).unwrap();
-    json_patch::patch(&mut set.object, &operations).unwrap();
+    json_patch::merge(&mut set.object, &serde_saphyr::from_str(&text).unwrap());
     assert_eq!(
         set.object["spec"]["disruptionPolicy"],
         json!({"waitForReplacementSeconds": 720})

@@ -5,7 +5,7 @@ use lws_api::failure::FailurePolicy;
 use lws_api::names::annotation::OVERRIDES;
 use lws_forecast::{
     CapacityCondition, Forecast, PatchTarget, PolicyChange, PredictedOutcome, Remedy,
-    SLEEP_SECONDS, WAIT_SECONDS, json_patch,
+    SLEEP_SECONDS, WAIT_SECONDS, hook_patch, policy_patch,
 };
 use serde_json::Value;
 
@@ -16,31 +16,49 @@ use lws_forecast::Manager;
 /// The width of a field in a printed annotation, after which its comment starts.
 const FIELD_WIDTH: usize = 52;
 
-/// Formats the remedies as a JSON patch in YAML. Comments give the advice, including the remedies
-/// that are not in the patch. `source` is the manifest or the stored set.
+fn comment(text: &str) -> String {
+    wrap(text, "# ", "# ", DEFAULT_WIDTH).join("\n") + "\n"
+}
+
+/// Formats the patch that adds the `preStop` hook to `source`, the manifest or the stored set.
+pub fn hook(forecast: &Forecast, source: &Value, manager: Manager) -> Result<String> {
+    for remedy in &forecast.remedies {
+        if let Remedy::AddPreStopHook { patch } = remedy {
+            let advice = comment(&describe(remedy, forecast, manager));
+            return Ok(advice + &output::yaml(&hook_patch(source, patch))?);
+        }
+    }
+    Ok(comment("No preStop hook is advised.") + &output::yaml(&hook_patch(source, &[]))?)
+}
+
+/// Formats the patch that adds the policies to `source`, the manifest or the stored set. It
+/// restarts no pod. Comments give the advice, including the remedies that are not in the patch.
 pub fn patch(
     forecast: &Forecast,
     source: &Value,
     target: PatchTarget,
     manager: Manager,
 ) -> Result<String> {
-    let comment = |text: &str| wrap(text, "# ", "# ", DEFAULT_WIDTH).join("\n") + "\n";
-    let (mut text, mut included, mut alternatives) = (String::new(), Vec::new(), String::new());
+    let (mut text, mut included, mut alternatives) = (String::new(), None, String::new());
     for remedy in &forecast.remedies {
         let advice = describe(remedy, forecast, manager);
-        if is_alternative(remedy, forecast) && remedy.overrides().is_some() {
-            alternatives += &comment(&advice);
-            for line in output::yaml(&json_patch(source, &[remedy], target))?.lines() {
-                alternatives += &format!("# {line}\n");
+        match remedy {
+            Remedy::Annotate { .. } if is_alternative(remedy, forecast) => {
+                alternatives += &comment(&advice);
+                for line in output::yaml(&policy_patch(source, Some(remedy), target))?.lines() {
+                    alternatives += &format!("# {line}\n");
+                }
             }
-        } else if matches!(
-            remedy,
-            Remedy::Annotate { .. } | Remedy::AddPreStopHook { .. }
-        ) {
-            text += &comment(&advice);
-            included.push(remedy);
-        } else {
-            text += &comment(&format!("Not in this patch: {advice}"));
+            Remedy::Annotate { .. } => {
+                text += &comment(&advice);
+                included = Some(remedy);
+            }
+            Remedy::AddPreStopHook { .. } => {
+                text += &comment(&format!(
+                    "Not in this patch, but in that of --hook: {advice}"
+                ));
+            }
+            _ => text += &comment(&format!("Not in this patch: {advice}")),
         }
     }
     if target == PatchTarget::Spec && forecast.has_overrides {
@@ -49,7 +67,7 @@ pub fn patch(
     if target == PatchTarget::Spec && manager == Manager::Upstream {
         text += &comment("Upstream's CRDs lack the policies, so apply this only after you switch.");
     }
-    Ok(text + &output::yaml(&json_patch(source, &included, target))? + &alternatives)
+    Ok(text + &output::yaml(&policy_patch(source, included, target))? + &alternatives)
 }
 
 /// Returns whether a remedy replaces an earlier remedy of the forecast, instead of adding to it.
@@ -104,7 +122,14 @@ pub fn describe(remedy: &Remedy, forecast: &Forecast, manager: Manager) -> Strin
             "Alternatively, roll out without extra capacity: set maxSurge: 0 and maxUnavailable: \
              1. A single group is then down while its replacement loads the model.",
         ),
-        Remedy::LeaveLostNodes => String::from(
+        Remedy::AllowOtherNodes => String::from(
+            "A template selects one node by name. Let it select a pool of nodes, and look again.",
+        ),
+        Remedy::LeaveLostNodes { hash_helps: false } => String::from(
+            "To let lws replace the pods on a lost node, set \
+             failurePolicy.nodeLost.forceDeleteAfterSeconds.",
+        ),
+        Remedy::LeaveLostNodes { hash_helps: true } => String::from(
             "To let lws replace the pods on a lost node, create the set with \
              groupIdentity: Hash, or set failurePolicy.nodeLost.forceDeleteAfterSeconds.",
         ),
@@ -208,7 +233,7 @@ fn edit(change: PolicyChange) -> String {
              disruptionPolicy.waitForReplacementSeconds to {seconds}, and let drains take that long"
         ),
         PolicyChange::Surge => {
-            "Set maxSurge: 1 and maxUnavailable: 0 in each role and sub-role".into()
+            "In each role and sub-role, set maxUnavailable: 0, and maxSurge to at least 1".into()
         }
         PolicyChange::RollInPlace => "Set maxSurge: 0 and maxUnavailable: 1".into(),
         PolicyChange::UpdateOneSlice => "Set maxConcurrentSliceUpdates: 1".into(),

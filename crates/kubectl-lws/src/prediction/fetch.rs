@@ -11,6 +11,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{
     Node, PersistentVolume, PersistentVolumeClaim, Pod, ResourceQuota,
 };
+use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::api::{Api, ApiResource, DynamicObject, ListParams};
 use kube::{Client, Resource};
 use lws_api::names::{GROUP, label};
@@ -86,8 +87,9 @@ pub async fn sets(
     let mut sets = Vec::new();
     for kind in Kind::ALL {
         let params = ListParams::default().labels(selector);
-        match lister.pages(&kind.resource(), namespace, params).await {
-            Ok(objects) => sets.extend(objects.into_iter().map(|object| Manifest { kind, object })),
+        let add = |object| sets.push(Manifest { kind, object });
+        match lister.pages(&kind.resource(), namespace, params, add).await {
+            Ok(()) => {}
             Err(kube::Error::Api(status)) if status.code == 404 => {}
             Err(error) => return Err(error).with_context(|| format!("cannot list {kind}s")),
         }
@@ -107,38 +109,40 @@ pub async fn read(client: &Client, sets: &[Manifest], patience: Patience) -> Res
         .copied()
         .filter(|_| namespaces.len() == 1);
     let (lister, all) = (Lister::new(client, patience), ListParams::default);
+    let mut cluster = forecast::Cluster::default();
     // The estimate needs both nodes and pods, so stop as soon as one of the two lists fails.
     let whole_cluster = try_join(
         lister.list::<Node>(None, all()),
-        lister.list::<Pod>(None, all().fields(UNFINISHED)),
+        lister.for_each::<Pod>(None, all().fields(UNFINISHED), |pod| cluster.add_pod(pod)),
     );
-    let (manager, whole_cluster, quotas, claims, volumes) = futures::join!(
+    let (manager, whole_cluster, quotas, budgets, claims, volumes) = futures::join!(
         manager(client),
         whole_cluster,
         lister.list::<ResourceQuota>(namespace, all()),
+        lister.list::<PodDisruptionBudget>(namespace, all()),
         lister.list::<PersistentVolumeClaim>(namespace, all()),
         lister.list::<PersistentVolume>(None, all()),
     );
-    let (nodes, pods) = match whole_cluster {
-        Ok((nodes, pods)) => (Some(nodes), pods),
-        Err(_) => {
-            let mut pods = Vec::new();
-            for namespace in namespaces {
-                let params = all().fields(UNFINISHED).labels(label::NAME);
-                let listed = lister.list::<Pod>(Some(namespace), params).await;
-                pods.extend(listed.context("cannot list the pods of the sets")?);
-            }
-            (None, pods)
+    if let Ok((nodes, ())) = whole_cluster {
+        cluster.nodes = Some(nodes);
+    } else {
+        cluster = forecast::Cluster::default();
+        for namespace in namespaces {
+            let params = all().fields(UNFINISHED).labels(label::NAME);
+            let listed = lister.list::<Pod>(Some(namespace), params).await;
+            cluster
+                .pods
+                .extend(listed.context("cannot list the pods of the sets")?);
         }
-    };
+    }
     let manager = manager?;
     let cluster = forecast::Cluster {
         controller: manager,
-        nodes,
-        pods,
+        budgets: budgets.ok(),
         quotas: quotas.ok(),
         claims: claims.unwrap_or_default(),
         volumes: volumes.unwrap_or_default(),
+        ..cluster
     };
     Ok(Reading { manager, cluster })
 }
@@ -202,12 +206,26 @@ impl<'a> Lister<'a> {
         namespace: Option<&str>,
         params: ListParams,
     ) -> Result<Vec<Value>> {
+        let mut objects = Vec::new();
+        let add = |object| objects.push(object);
+        self.for_each::<K>(namespace, params, add).await?;
+        Ok(objects)
+    }
+
+    /// Like [`Self::list`], but passes each object to `receive` instead of keeping it.
+    async fn for_each<K: Resource<DynamicType = ()>>(
+        &self,
+        namespace: Option<&str>,
+        params: ListParams,
+        receive: impl FnMut(Value),
+    ) -> Result<()> {
         let resource = ApiResource::erase::<K>(&());
-        let pages = self.pages(&resource, namespace, params);
-        Ok(match self.patience {
+        let pages = self.pages(&resource, namespace, params, receive);
+        match self.patience {
             Patience::Short => tokio::time::timeout(SHORT_TIMEOUT, pages).await??,
             Patience::Unlimited => pages.await?,
-        })
+        }
+        Ok(())
     }
 
     async fn pages(
@@ -215,12 +233,13 @@ impl<'a> Lister<'a> {
         resource: &ApiResource,
         namespace: Option<&str>,
         params: ListParams,
-    ) -> kube::Result<Vec<Value>> {
+        mut receive: impl FnMut(Value),
+    ) -> kube::Result<()> {
         let api: Api<Lenient<DynamicObject>> = match namespace {
             Some(namespace) => Api::namespaced_with(self.client.clone(), namespace, resource),
             None => Api::all_with(self.client.clone(), resource),
         };
-        let (mut objects, mut params) = (Vec::new(), params.limit(PAGE_SIZE));
+        let mut params = params.limit(PAGE_SIZE);
         loop {
             let page = api.list(&params).await?;
             let total = self.objects.fetch_add(page.items.len(), Ordering::Relaxed);
@@ -230,11 +249,15 @@ impl<'a> Lister<'a> {
             ));
             for mut item in page.items {
                 item.object.metadata.managed_fields = None;
-                objects.push(serde_json::to_value(item.object).map_err(kube::Error::SerdeError)?);
+                // The images are the largest part of a node.
+                if let Some(Value::Object(status)) = item.object.data.get_mut("status") {
+                    status.remove("images");
+                }
+                receive(serde_json::to_value(item.object).map_err(kube::Error::SerdeError)?);
             }
             params.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
             if params.continue_token.is_none() {
-                return Ok(objects);
+                return Ok(());
             }
         }
     }

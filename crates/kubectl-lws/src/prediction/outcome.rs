@@ -40,6 +40,7 @@ pub fn brief(outcome: &PredictedOutcome) -> String {
         PredictedOutcome::Paused => "Paused",
         PredictedOutcome::WaitsForCapacity
         | PredictedOutcome::WaitsForGroups
+        | PredictedOutcome::WaitsForBudget
         | PredictedOutcome::WaitsForManager => "Waits",
         PredictedOutcome::MayStall => "May stall",
         PredictedOutcome::Blocked => "Blocked",
@@ -56,6 +57,7 @@ pub fn brief(outcome: &PredictedOutcome) -> String {
         PredictedOutcome::DownUntilCapacity
         | PredictedOutcome::DownUntilNodeReturns
         | PredictedOutcome::DownUntilVolumeReturns
+        | PredictedOutcome::DownUntilClaimExists
         | PredictedOutcome::DownUntilManagerRuns => "Stays down",
         PredictedOutcome::DependsOnCapacity {
             with_capacity,
@@ -83,6 +85,12 @@ pub fn describe(outcome: &PredictedOutcome) -> String {
         PredictedOutcome::WaitsForGroups => {
             "Waits until the unready groups serve again; the others keep serving.".into()
         }
+        PredictedOutcome::WaitsForBudget => {
+            "Waits until a PodDisruptionBudget allows it; run kubectl get pdb.".into()
+        }
+        PredictedOutcome::DownUntilClaimExists => {
+            "Down until a PersistentVolumeClaim that is being deleted exists again.".into()
+        }
         PredictedOutcome::WaitsForManager => "Cannot start until the manager runs.".into(),
         PredictedOutcome::MayStall => {
             "May stall, because slices compete for capacity; the old groups keep serving.".into()
@@ -97,7 +105,7 @@ pub fn describe(outcome: &PredictedOutcome) -> String {
         PredictedOutcome::MayShareNode => "Can be down: the groups may share a node.".into(),
         PredictedOutcome::MayBeDown => "Can be down until a new group has loaded the model.".into(),
         PredictedOutcome::MayLoseCapacity => {
-            "Can be down: other pods on these nodes need the same free capacity.".into()
+            "Can be down: evicted or pending pods need the same free capacity.".into()
         }
         PredictedOutcome::LoadsTooLong {
             seconds,

@@ -253,6 +253,9 @@ fn lack(lack: &MissingCapacity) -> String {
             format!("The ResourceQuota {name} has too little {resource} left.")
         }
         MissingCapacity::LocalVolume => "A volume is tied to a node.".to_owned(),
+        MissingCapacity::TerminatingClaim { name } => {
+            format!("The PersistentVolumeClaim {name} is being deleted.")
+        }
     }
 }
 
@@ -274,6 +277,13 @@ fn note(note: Note, forecast: &Forecast) -> String {
         Note::NoSurgeGroupWithoutRestarts => format!("{no_surge_group} restartPolicy is None."),
         Note::NoSurgeGroupUnderKueue => format!("{no_surge_group} Kueue admits the groups."),
         Note::NoSurgeGroupForSubRoles => format!("{no_surge_group} a role has sub-roles."),
+        Note::TemplateNamesGroup => String::from(
+            "The template names a pod of group 0, so no second group can start. Use \
+             $(LWS_LEADER_ADDRESS) instead, and look again.",
+        ),
+        Note::BudgetsUnknown => {
+            "The PodDisruptionBudgets could not be listed. One of yours may block a drain.".into()
+        }
         Note::UnknownHookDuration {
             grace_period_seconds,
         } => format!(

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use super::decode::{ds, lws};
 use super::fetch::create;
 use crate::cluster::{Cluster, Kind};
+use crate::dropped_fields::dropped_fields;
 
 /// A placeholder for the revision label of the workloads and pods.
 const REVISION: &str = "00000000";
@@ -46,6 +47,13 @@ pub async fn check(
                 return Ok(Some(rejection(message)));
             }
             let warning = format!("the dry run of a pod template is inconclusive: {message}");
+            if !warnings.contains(&warning) {
+                warnings.push(warning);
+            }
+        }
+        // A failed dry run has been reported above.
+        for field in dropped_fields(cluster, &lws).await.unwrap_or_default() {
+            let warning = format!("the cluster drops the field {field} of a pod template");
             if !warnings.contains(&warning) {
                 warnings.push(warning);
             }

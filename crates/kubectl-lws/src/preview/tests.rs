@@ -94,7 +94,7 @@ fn rejected_manifest_has_no_prediction() {
 #[test]
 fn only_fields_of_the_revision_restart_pods() {
     for (fields, expected) in [
-        ("replicas: 1000000", false),
+        ("replicas: 500000", false),
         ("startupPolicy: LeaderReady", false),
         ("disruptionPolicy: {maxUnavailable: 1}", false),
         ("leaderWorkerTemplate: {maxGroupRestarts: 7}", false),

@@ -10,12 +10,14 @@ use kube::api::{Api, ListParams, ObjectMeta};
 use kube::core::NamespaceResourceScope;
 use kube::{Resource, ResourceExt};
 use lws_api::disaggregatedset::DisaggregatedSet;
+use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSet};
 use lws_api::names::{label, role};
 use lws_core::model::decode::Lenient;
 use serde::de::DeserializeOwned;
 
 use super::replacements;
+use super::report::Report;
 use super::report::report;
 use super::roles::DsReport;
 use super::snapshot::Snapshot;
@@ -23,34 +25,80 @@ use crate::cluster::{Cluster, Kind};
 use crate::names::{ObjectName, if_accessible};
 use crate::objects;
 
-/// Reads a LeaderWorkerSet and its related objects.
-pub async fn lws(cluster: &Cluster, name: &ObjectName) -> Result<Snapshot> {
-    let found = cluster
-        .api::<LeaderWorkerSet>()
-        .get(&name.name)
-        .await
-        .map(objects::with_warning)
-        .with_context(|| format!("cannot read {name}"))?;
-    fetch_snapshot(cluster, found, &list_related(cluster).await?).await
+/// Makes the reports on named sets. It lists the objects that they share only once, and without a
+/// label selector, to detect name conflicts with objects of other owners.
+pub struct Reader<'a> {
+    cluster: &'a Cluster,
+    deployments: Vec<Deployment>,
+    /// The shared objects, and the own objects of the set that was read last.
+    snapshot: Snapshot,
 }
 
-/// Reads a DisaggregatedSet and its LeaderWorkerSets.
-pub async fn roles(cluster: &Cluster, name: &ObjectName) -> Result<DsReport> {
-    let found = cluster
-        .api::<DisaggregatedSet>()
-        .get(&name.name)
-        .await
-        .map(objects::with_warning)
-        .with_context(|| format!("cannot read {name}"))?;
-    let children = cluster.list::<LeaderWorkerSet>(&name.selector()).await?;
-    let related = list_related(cluster).await?;
-    // Build the reports one at a time, because each snapshot holds a copy of all nodes and events.
-    let mut sets = Vec::new();
-    for object in children {
-        sets.push(report(&fetch_snapshot(cluster, object, &related).await?));
+impl<'a> Reader<'a> {
+    pub async fn new(cluster: &'a Cluster, cluster_flags: String) -> Result<Self> {
+        let all = ListParams::default();
+        let nodes: Api<Lenient<Node>> = Api::all(cluster.client.clone());
+        let snapshot = Snapshot {
+            lws: LeaderWorkerSet::new("", LeaderWorkerSetSpec::default()),
+            pods: Vec::new(),
+            deployment: None,
+            revisions: Vec::new(),
+            stateful_sets: objects::list(&cluster.api::<StatefulSet>(), &all).await?,
+            services: objects::list(&cluster.api::<Service>(), &all).await?,
+            events: objects::list(&cluster.api::<Event>(), &all).await?,
+            // Many users cannot list nodes. The report then omits node problems.
+            nodes: objects::list(&nodes, &all).await.unwrap_or_default(),
+            now: Timestamp::now(),
+            cluster_flags,
+        };
+        Ok(Self {
+            cluster,
+            deployments: objects::list(&cluster.api::<Deployment>(), &all).await?,
+            snapshot,
+        })
     }
-    let now = Timestamp::now();
-    Ok(DsReport::new(&found, &related.events, sets, now))
+
+    /// Returns the arguments with which a printed command selects a set.
+    pub fn target(&self, name: &ObjectName) -> String {
+        name.to_args(&self.cluster.namespace) + &self.snapshot.cluster_flags
+    }
+
+    /// Reports on a LeaderWorkerSet.
+    pub async fn lws(&mut self, name: &ObjectName) -> Result<Report> {
+        let found = self.cluster.api::<LeaderWorkerSet>().get(&name.name).await;
+        let found = found.with_context(|| format!("cannot read {name}"))?;
+        self.report(objects::with_warning(found)).await
+    }
+
+    /// Reports on a DisaggregatedSet and its LeaderWorkerSets.
+    pub async fn roles(&mut self, name: &ObjectName) -> Result<DsReport> {
+        let found = self.cluster.api::<DisaggregatedSet>().get(&name.name).await;
+        let found = objects::with_warning(found.with_context(|| format!("cannot read {name}"))?);
+        let mut sets = Vec::new();
+        for child in self.cluster.list(&name.selector()).await? {
+            sets.push(self.report(child).await?);
+        }
+        Ok(DsReport::new(
+            &found,
+            &self.snapshot.events,
+            sets,
+            Timestamp::now(),
+        ))
+    }
+
+    async fn report(&mut self, lws: LeaderWorkerSet) -> Result<Report> {
+        let selector = format!("{}={}", label::NAME, lws.name_any());
+        let pods = self.cluster.list::<Pod>(&selector).await?;
+        let revisions = self.cluster.list::<ControllerRevision>(&selector).await;
+        let mut deployments = self.deployments.iter();
+        let deployment = deployments.find(|it| it.metadata.name == lws.metadata.name);
+        self.snapshot.deployment = deployment.cloned();
+        self.snapshot.revisions = revisions.unwrap_or_default();
+        self.snapshot.pods = objects::members(&lws, pods);
+        self.snapshot.now = Timestamp::now();
+        self.snapshot.lws = lws;
+        Ok(report(&self.snapshot))
+    }
 }
 
 /// Returns the API of a kind for the selected namespace or for all namespaces.
@@ -144,52 +192,4 @@ where
         .list_metadata(&ListParams::default().labels(&selector))
         .await;
     Vec::from_iter(listed.into_iter().flatten().map(|it| it.metadata))
-}
-
-/// Objects listed without a label selector, to detect name conflicts with objects of other owners.
-struct RelatedObjects {
-    stateful_sets: Vec<StatefulSet>,
-    services: Vec<Service>,
-    deployments: Vec<Deployment>,
-    events: Vec<Event>,
-    nodes: Vec<Node>,
-}
-
-async fn list_related(cluster: &Cluster) -> Result<RelatedObjects> {
-    let all = ListParams::default();
-    let nodes: Api<Lenient<Node>> = Api::all(cluster.client.clone());
-    Ok(RelatedObjects {
-        stateful_sets: objects::list(&cluster.api::<StatefulSet>(), &all).await?,
-        services: objects::list(&cluster.api::<Service>(), &all).await?,
-        deployments: objects::list(&cluster.api::<Deployment>(), &all).await?,
-        events: objects::list(&cluster.api::<Event>(), &all).await?,
-        // Many users cannot list nodes. The report then omits node problems.
-        nodes: objects::list(&nodes, &all).await.unwrap_or_default(),
-    })
-}
-
-async fn fetch_snapshot(
-    cluster: &Cluster,
-    object: LeaderWorkerSet,
-    related: &RelatedObjects,
-) -> Result<Snapshot> {
-    let name = object.metadata.name.clone().unwrap_or_default();
-    let selector = format!("{}={name}", label::NAME);
-    let pods = cluster.list::<Pod>(&selector).await?;
-    let revisions = cluster.list::<ControllerRevision>(&selector).await;
-    Ok(Snapshot {
-        revisions: revisions.unwrap_or_default(),
-        pods: objects::members(&object, pods),
-        stateful_sets: related.stateful_sets.clone(),
-        deployment: related
-            .deployments
-            .iter()
-            .find(|found| found.metadata.name.as_ref() == Some(&name))
-            .cloned(),
-        services: related.services.clone(),
-        events: related.events.clone(),
-        nodes: related.nodes.clone(),
-        now: Timestamp::now(),
-        lws: object,
-    })
 }

@@ -266,9 +266,11 @@ pub fn group(snapshot: &Snapshot, index: &str, pods: &[&Pod], size: usize) -> Ve
         let namespace = snapshot.lws.namespace().unwrap_or_default();
         // The command is short and has a line of its own, so that it can be copied.
         let index = shortened(index);
+        let flags = &snapshot.cluster_flags;
         return vec![
             "restart limit exhausted; pods are kept for inspection".into(),
-            format!("to recreate it: kubectl lws recover {name} {index} -n {namespace}").into(),
+            format!("to recreate it: kubectl lws recover {name} {index} -n {namespace}{flags}")
+                .into(),
         ];
     }
     if leader.is_recreate_pending() {

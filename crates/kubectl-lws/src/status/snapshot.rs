@@ -31,6 +31,8 @@ pub struct Snapshot {
     /// All nodes. Empty if the user cannot list nodes.
     pub nodes: Vec<Node>,
     pub now: Timestamp,
+    /// The connection flags that printed commands repeat.
+    pub cluster_flags: String,
 }
 
 impl Snapshot {

@@ -67,6 +67,7 @@ fn healthy() -> Snapshot {
         "status": {"replicas": 1, "readyReplicas": 1, "updatedReplicas": 1, "state": "Available"},
     });
     Snapshot {
+        cluster_flags: String::new(),
         lws: from_json(object),
         pods: vec![leader(json!({})), worker(json!({}))],
         stateful_sets: vec![
@@ -565,6 +566,8 @@ fn shows_restart_limit_and_backoff() {
         json!({"metadata": {"annotations": {annotation::RESTART_BUDGET_EXHAUSTED: "true"}}});
     snapshot.pods[0] = leader(merged(exhausted, unready()));
     assert_reason(&snapshot, "kubectl lws recover llm 0 -n demo");
+    snapshot.cluster_flags = " --context=eu".to_owned();
+    assert_reason(&snapshot, "-n demo --context=eu");
 }
 
 #[test]

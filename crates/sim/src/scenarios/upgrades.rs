@@ -8,7 +8,7 @@ use super::experiment::{Experiment, Incident, LOAD_SECONDS, Outcome};
 use super::prelude::{CRASHING, Case, Kind, Release, Scenario, World, at_most, commits, json};
 use crate::actors::is_leader;
 use crate::invariants::objects::starts_deletion;
-use crate::runner::run_case;
+use crate::world::simulate;
 
 /// The seconds by which the downtime of two runs may differ, because their steps interleave
 /// differently.
@@ -79,8 +79,8 @@ fn compare(seed: u64, experiment: Experiment, seconds: u64) -> Case {
     let (upgraded, control) = (with_new_manager(Some(release)), with_new_manager(None));
     let case = upgraded.with_policies().seed(seed);
     case.check(move |world: &World| {
-        let (other, result) = run_case(control.with_policies().seed(seed));
-        result?;
+        let (other, result) = simulate(&control.with_policies().seed(seed).setup);
+        result.map_err(|violation| format!("without the upgrade: {violation:?}"))?;
         at_most(
             "groups deleted",
             deleted_groups(world),

@@ -461,7 +461,9 @@ async fn patch_changes_only_the_remedied_fields_and_checks_the_roles() -> Result
         let input = manifest.to_string();
         wait_for_output(ctx, &["-f", "-"], &input, "of each role: yes").await?;
         let patch = wait_for_output(ctx, &["-f", "-", "--patch"], &input, "op:").await?;
+        let hook = wait_for_output(ctx, &["-f", "-", "--patch", "--hook"], &input, "op:").await?;
         let patched = kustomize(ctx, &manifest, &patch.stdout).await?;
+        let patched = kustomize(ctx, &patched, &hook.stdout).await?;
         ctx.dry_run_create(patched.clone()).await?;
 
         let mut remedied = vec!["/spec/progressDeadlineSeconds".to_owned()];
@@ -495,12 +497,37 @@ async fn patch_changes_only_the_remedied_fields_and_checks_the_roles() -> Result
     .await
 }
 
-/// Applies a JSON patch to a DisaggregatedSet with `kubectl kustomize`.
+#[tokio::test]
+async fn committed_patch_keeps_a_later_partition() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.add_gpu_nodes("free", 2, 8).await?;
+        let mut manifest = one_group(ctx, "demo", 1).json();
+        let input = manifest.to_string();
+        let patch = wait_for_output(ctx, &["-f", "-", "--patch"], &input, "maxSurge").await?;
+        manifest["spec"]["rolloutStrategy"] =
+            json!({"rollingUpdateConfiguration": {"partition": 1}});
+        let spec = kustomize(ctx, &manifest, &patch.stdout).await?["spec"].take();
+        let limits = &spec["rolloutStrategy"]["rollingUpdateConfiguration"];
+        assert_eq!(
+            *limits,
+            json!({"partition": 1, "maxSurge": 1, "maxUnavailable": 0})
+        );
+        assert_eq!(spec["capacityPolicy"], json!({}));
+        assert_eq!(
+            spec["leaderWorkerTemplate"],
+            manifest["spec"]["leaderWorkerTemplate"]
+        );
+        Ok(())
+    })
+    .await
+}
+
+/// Applies a patch to a set with `kubectl kustomize`.
 async fn kustomize(ctx: &TestContext, manifest: &Value, patch: &str) -> Result<Value> {
     let dir = tempfile::tempdir()?;
     let kustomization = json!({
         "resources": ["set.yaml"],
-        "patches": [{"path": "patch.yaml", "target": {"kind": "DisaggregatedSet"}}],
+        "patches": [{"path": "patch.yaml", "target": {"kind": manifest["kind"]}}],
     });
     for (name, text) in [
         ("kustomization.yaml", kustomization.to_string()),

@@ -221,7 +221,7 @@ async fn request_huge_sets(ctx: &TestContext, tenant: &RawClient) -> Result<()> 
     for role in 0..10 {
         ds = ds.role(
             &format!("r{role}"),
-            json!({"subRoles": [{"name": "s", "replicas": MILLION}]}),
+            json!({"subRoles": [{"name": "s", "replicas": MILLION / 500}]}),
         );
     }
     let hash = LwsBuilder::new("hash", MILLION, 1).identity("Hash");

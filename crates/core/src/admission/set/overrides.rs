@@ -6,7 +6,7 @@
 //! for users.
 //!
 //! No override changes a running pod, so the annotation can be added, changed and removed at any
-//! time. To keep that true, [`creation`] applies `groupIdentity` and `podTerminationPolicy` only to
+//! time. To keep that true, `creation` applies `groupIdentity` and `podTerminationPolicy` only to
 //! new sets and roles.
 
 mod creation;

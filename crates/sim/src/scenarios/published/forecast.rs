@@ -261,6 +261,7 @@ impl Observed {
                 nodes: Some(nodes),
                 pods,
                 quotas: Some(Vec::new()),
+                budgets: Some(list(Kind::PodDisruptionBudget)),
                 ..Cluster::default()
             },
         }

@@ -29,7 +29,11 @@ async fn rejects_replicas_and_size_out_of_range() -> Result<()> {
             .await?;
         denial.assert_mentions(REPLICAS, "2147483647");
         denial.assert_mentions(REPLICAS, "2148000000");
-        ctx.dry_run_create(LwsBuilder::new("demo", 1_000_000, 2147))
+        let denial = ctx
+            .expect_create_denied(LwsBuilder::new("demo", 1001, 1000))
+            .await?;
+        denial.assert_mentions(REPLICAS, "at most 1000000");
+        ctx.dry_run_create(LwsBuilder::new("demo", 1000, 1000))
             .await?;
         ctx.expect_create_denied(LwsBuilder::new("demo", 1, 0))
             .await?
