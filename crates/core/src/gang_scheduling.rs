@@ -26,7 +26,7 @@
 //! 6. Grant the permissions in a new directory of `config/components`, and list that directory in
 //!    `xtask/src/manifests/chart_rules.rs`. In the chart, extend `templates/rbac.yaml` and
 //!    `values.schema.json`.
-//! 7. In the plugin, extend `validate.rs`, `status/reasons.rs`, `doctor/installation.rs`,
+//! 7. In the plugin, extend `admission.rs`, `status/reasons.rs`, `doctor/installation.rs`,
 //!    `doctor/gang.rs` and `doctor/permissions.rs`.
 //! 8. Test against the real scheduler in `e2e/tests/integrations`, and update
 //!    `docs/tasks/gangs.md`.

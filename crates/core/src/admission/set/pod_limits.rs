@@ -115,7 +115,8 @@ mod tests {
         ] {
             let mut errors = ErrorList::default();
             check(&new, old, &mut errors);
-            assert_eq!(errors.to_string().split(':').next(), Some(denied), "{new}");
+            assert_eq!(errors.is_empty(), denied.is_empty(), "{new}");
+            assert!(errors.to_string().starts_with(denied), "{errors}");
         }
     }
 }
