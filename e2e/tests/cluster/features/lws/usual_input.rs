@@ -98,6 +98,8 @@ async fn leader_of_unready_workers_becomes_ready_under_a_later_policy() -> Resul
         ctx.create(LwsBuilder::new("llm", 1, 2).manual_readiness())
             .await?;
         ctx.wait_for_pods("llm", 2).await?;
+        // A pod with manual readiness runs only once it has been made ready.
+        ctx.make_ready("llm-0-1").await?;
         ctx.make_unready("llm-0-1").await?;
         ctx.make_ready("llm-0").await?;
         ctx.wait_for("the status records the unready workers", |state| {
