@@ -122,7 +122,7 @@ impl SurgeEvictions {
             // Test: `index_that_does_not_fit_holds_no_node_and_tries_again`.
             let waited = released.duration_since(entry.since);
             let retry_at = after(released, waited.max(self.wait).min(MAX_RETRY_DELAY));
-            if queue.empty_nodes <= empty_nodes && timers.is_before(retry_at) {
+            if queue.empty_nodes(entry) <= empty_nodes && timers.is_before(retry_at) {
                 return State::WaitingForNodes;
             }
             entry.empty_nodes = None;
@@ -226,17 +226,21 @@ fn release(
     // that a node autoscaler sees them. The groups of a failed rollout release their nodes one
     // after another, so the index keeps those that it gets.
     // Test: `stalled_surge_is_reclaimed_for_the_drained_group`.
+    // The leader may have been gated for long, so its creation alone does not show since when the
+    // pods have been pending.
+    // Test: `index_that_has_waited_for_its_turn_stays_pending_too`.
+    let pending_since = changed_at(&extra.group).max(Some(entry.progress_time));
     let does_not_fit = entry.is_returning()
         && (extra.is_partially_scheduled || extra.is_unschedulable())
         && extra.placement != Placement::Preempting
         && !(entry.fits && timers.is_before(entry.wait_end(set.wait)))
         && !set.is_beside_failed_rollout
-        && timers.has_passed(changed_at(&extra.group).map(settled));
+        && timers.has_passed(pending_since.map(settled));
     if queue.is_in_the_way(entry, &extra.group, timers) {
         entry.release_time = Some(timers.now);
     } else if does_not_fit {
         entry.release_time = Some(timers.now);
-        (entry.fits, entry.empty_nodes) = (false, Some(queue.empty_nodes));
+        (entry.fits, entry.empty_nodes) = (false, Some(queue.empty_nodes(entry)));
     }
     None
 }

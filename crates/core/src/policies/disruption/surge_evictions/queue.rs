@@ -73,9 +73,9 @@ pub struct Queue {
     set: ObjectKey,
     wait: SignedDuration,
     contenders: Vec<Contender>,
-    /// How many schedulable nodes of the set's pool run no pod of a set, apart from the set's own
-    /// extra groups.
-    pub(super) empty_nodes: u32,
+    /// How many schedulable nodes of the set's pool run no pod of a set (`None`), or only pods of
+    /// one group of this set (the name of its leader).
+    nodes_by_user: BTreeMap<Option<String>, u32>,
 }
 
 impl Queue {
@@ -110,7 +110,7 @@ impl Queue {
             set: lws.key().clone(),
             wait,
             contenders,
-            empty_nodes: empty_nodes(lws, own, &own_pool, cache),
+            nodes_by_user: nodes_by_user(lws, &own_pool, cache),
         }
     }
 
@@ -139,6 +139,17 @@ impl Queue {
         let contenders = self.contenders.iter();
         let extra = contenders.filter(|it| it.urgency != Urgency::Lacking);
         extra.map(|it| it.occupied).fold(0, u64::saturating_add)
+    }
+
+    /// Counts the nodes that would be empty without the returning index of `entry`. The nodes of
+    /// another returning index do not count, because it keeps them once it serves.
+    // Test: `index_tries_again_on_the_nodes_that_another_return_has_freed`.
+    pub(super) fn empty_nodes(&self, entry: &Replacement) -> u32 {
+        let users = [None, Some(entry.group.clone())];
+        users
+            .iter()
+            .filter_map(|it| self.nodes_by_user.get(it))
+            .sum()
     }
 
     /// Returns whether the extra group of `entry` would fit on the spare nodes.
@@ -381,19 +392,29 @@ pub(super) fn changed_at(group: &Group) -> Option<Timestamp> {
     bindings.chain(group.leader.meta.creation_timestamp).max()
 }
 
-fn empty_nodes(lws: &Lws, entries: &[Replacement], pool: &Pool, cache: &Cache) -> u32 {
-    let is_extra = |pod: &Pod| {
-        let leader = cache.leader_of(pod).map(|it| &*it.key().name);
-        pod.meta.lws_key().as_ref() == Some(lws.key())
-            && entries.iter().any(|it| it.extra_group() == leader)
+fn nodes_by_user(lws: &Lws, pool: &Pool, cache: &Cache) -> BTreeMap<Option<String>, u32> {
+    let own_leader = |pod: &Pod| {
+        let is_own = pod.meta.lws_key().as_ref() == Some(lws.key());
+        cache
+            .leader_of(pod)
+            .filter(|_| is_own)
+            .map(|it| &*it.key().name)
     };
-    count(cache.all_nodes().filter(|node| {
+    let mut nodes = BTreeMap::new();
+    for node in cache.all_nodes() {
         let name = &node.meta.key.name;
-        pool.contains(name)
-            && !node.is_cordoned
-            && node.state.ready_since().is_some()
-            && cache.pods_on(name).all(|pod| is_extra(pod))
-    }))
+        if !pool.contains(name) || node.is_cordoned || node.state.ready_since().is_none() {
+            continue;
+        }
+        let mut leaders = cache.pods_on(name).map(|pod| own_leader(pod));
+        let user = match leaders.next() {
+            None => None,
+            Some(Some(first)) if leaders.all(|it| it == Some(first)) => Some(first.to_owned()),
+            Some(_) => continue,
+        };
+        *nodes.entry(user).or_insert(0) += 1;
+    }
+    nodes
 }
 
 /// Returns the time by which the scheduler has reacted to a change at `time`.

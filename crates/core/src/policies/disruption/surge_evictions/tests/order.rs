@@ -363,6 +363,29 @@ fn index_that_does_not_fit_holds_no_node_and_tries_again() {
 }
 
 #[test]
+fn index_that_has_waited_for_its_turn_stays_pending_too() {
+    let own = returning("uu").with(|entry| entry.progress_time = at(60));
+    for (second, released) in [(74, None), (75, Some(at(75)))] {
+        assert_eq!(
+            next(&own, &[], at(second)).entries[0].release_time,
+            released
+        );
+    }
+}
+
+#[test]
+fn index_tries_again_on_the_nodes_that_another_return_has_freed() {
+    // Index 0 does not fit, while index 2 is returning on two nodes.
+    let own = returning("uu");
+    let (set, mut cache) = fleet(&own, &[]);
+    own.add_group("own", 2, "bb", &mut cache);
+    let other = Replacement::new("demo-2", Cause::Recreation, at(-80));
+    store(&mut cache, &set, 2, &[own.entry.clone().unwrap(), other]);
+    let released = decided(&set, &cache, at(10)).entries.remove(0);
+    assert_eq!(released.empty_nodes, Some(0));
+}
+
+#[test]
 fn index_starts_at_once_unless_its_surge_group_can_stand_in() {
     let selecting = |labels: Value| {
         service("s")
