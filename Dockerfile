@@ -4,7 +4,7 @@
 #
 # Docker needs buildx. The first build takes about 25 CPU minutes. Only linux/amd64 is tested, with
 # local stand-ins for the two base images. See docs/getting-started/install.md.
-FROM docker.io/library/rust:1.95-slim-bookworm AS build
+FROM docker.io/library/rust:1.100-slim-bookworm AS build
 ARG LWS_GIT_COMMIT
 ARG LWS_BUILD_DATE=N/A
 WORKDIR /source

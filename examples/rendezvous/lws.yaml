@@ -11,7 +11,7 @@ spec:
       spec:
         containers:
         - name: job
-          image: python:3.13-alpine
+          image: python:3.15-alpine
           command: [python3, -u, -c]
           args:
           - |

@@ -1,6 +1,6 @@
 module lws.example/tools/glua
 
-go 1.26.0
+go 1.27.0
 
 require github.com/yuin/gopher-lua v1.1.2
 

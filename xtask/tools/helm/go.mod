@@ -1,6 +1,6 @@
 module lws.example/tools/helm
 
-go 1.26.0
+go 1.27.0
 
 require helm.sh/helm/v4 v4.3.2
 

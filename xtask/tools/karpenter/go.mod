@@ -1,6 +1,6 @@
 module lws.example/tools/karpenter
 
-go 1.26.6
+go 1.27.0
 
 require sigs.k8s.io/karpenter v1.14.1
 

@@ -1,6 +1,6 @@
 module lws.example/tools/kserve
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/kserve/kserve v0.20.0

@@ -1,6 +1,6 @@
 module lws.example/tools/kueue
 
-go 1.26.0
+go 1.27.0
 
 require sigs.k8s.io/kueue v0.19.0
 

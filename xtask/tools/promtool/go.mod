@@ -1,6 +1,6 @@
 module lws.example/tools/promtool
 
-go 1.26.0
+go 1.27.0
 
 require github.com/prometheus/prometheus v0.305.0
 

@@ -1,6 +1,6 @@
 module lws.example/tools/volcano
 
-go 1.26.0
+go 1.27.0
 
 require volcano.sh/volcano v1.14.1
 

@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 /// Containers start within seconds, but the machine may be busy.
 const TIMEOUT: Duration = Duration::from_secs(300);
 const WAIT: &str = "--timeout=300s";
-const PYTHON: &str = "python:3.13-alpine";
+const PYTHON: &str = "python:3.15-alpine";
 const RAY: &str = "lws.example/ray:local";
 /// The package directory of Debian's Python.
 const PYTHON_PACKAGES: &str = "/usr/lib/python3/dist-packages";
