@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Arc, LazyLock};
 
-use anyhow::{Context, Result, anyhow, ensure};
+use anyhow::{Result, anyhow, ensure};
 use kube::Config;
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use lws_testenv::{
@@ -108,10 +108,7 @@ fn build(binary: &str) -> Result<PathBuf> {
         let output = lws_testenv::build_binaries().arg("--quiet").output()?;
         let stderr = String::from_utf8_lossy(&output.stderr);
         ensure!(output.status.success(), "{stderr}");
-        // Tests run from `<target>/<profile>/deps`.
-        let test = std::env::current_exe()?;
-        let dir = test.ancestors().nth(2).context("no target directory")?;
-        Ok(dir.to_owned())
+        Ok(lws_testenv::target_directory()?.join("debug"))
     });
     DIR.as_ref()
         .map(|dir| dir.join(binary))

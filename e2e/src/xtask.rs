@@ -10,6 +10,5 @@ pub fn build_xtask() -> Result<PathBuf> {
     let output = lws_testenv::cargo().args(arguments).output()?;
     let stderr = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "failed to build xtask: {stderr}");
-    // Tests run from `<target>/<profile>/deps`.
-    Ok(std::env::current_exe()?.with_file_name("../xtask"))
+    Ok(lws_testenv::target_directory()?.join("debug/xtask"))
 }

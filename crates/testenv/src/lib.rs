@@ -64,4 +64,6 @@ pub use release::{ReleaseBuild, sbom};
 pub use target::Target;
 pub use tools::{Tool, Tools, run_logged};
 pub use vllm::{PrefillDecode, PromptTokens, Recovery, Stream, Traffic, Vllm};
-pub use workspace::{build_binaries, cargo, clear_package_env, name_in_checkout, workspace_root};
+pub use workspace::{
+    build_binaries, cargo, clear_package_env, name_in_checkout, target_directory, workspace_root,
+};

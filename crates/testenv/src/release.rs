@@ -5,12 +5,11 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use serde::Deserialize;
 
 use crate::process;
 use crate::progress::Progress;
 use crate::tools::{Tool, Tools};
-use crate::workspace::{cargo, clear_package_env, workspace_root};
+use crate::workspace::{clear_package_env, target_directory, workspace_root};
 
 /// The script that holds the flags of the build. The Dockerfile runs it too.
 const SCRIPT: &str = "xtask/build-release.sh";
@@ -22,11 +21,6 @@ pub struct ReleaseBuild {
     pub target: String,
     /// The directory that receives the binaries.
     pub directory: PathBuf,
-}
-
-#[derive(Deserialize)]
-struct Metadata {
-    target_directory: PathBuf,
 }
 
 impl ReleaseBuild {
@@ -44,13 +38,9 @@ impl ReleaseBuild {
     /// # Errors
     /// When `cargo metadata` fails.
     pub fn for_target(target: &str) -> Result<Self> {
-        let arguments = ["metadata", "--no-deps", "--format-version=1"];
-        let output = process::output(cargo().args(arguments))?;
-        let metadata: Metadata = serde_json::from_str(&output)
-            .context("failed to parse the output of cargo metadata")?;
         Ok(Self {
             target: target.to_owned(),
-            directory: metadata.target_directory.join(target).join("release"),
+            directory: target_directory()?.join(target).join("release"),
         })
     }
 

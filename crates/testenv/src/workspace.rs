@@ -3,7 +3,11 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use anyhow::{Context, Result};
+use serde::Deserialize;
 use sha2::{Digest, Sha256};
+
+use crate::process;
 
 /// Returns the root directory of the checkout.
 pub fn workspace_root() -> PathBuf {
@@ -21,6 +25,23 @@ pub fn cargo() -> Command {
     let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     clear_package_env(command.current_dir(workspace_root()));
     command
+}
+
+#[derive(Deserialize)]
+struct Metadata {
+    target_directory: PathBuf,
+}
+
+/// Returns the directory in which Cargo puts the binaries of each profile.
+///
+/// # Errors
+/// When `cargo metadata` fails.
+pub fn target_directory() -> Result<PathBuf> {
+    let arguments = ["metadata", "--no-deps", "--format-version=1"];
+    let output = process::output(cargo().args(arguments))?;
+    let metadata: Metadata =
+        serde_json::from_str(&output).context("failed to parse the output of cargo metadata")?;
+    Ok(metadata.target_directory)
 }
 
 /// Returns the command that builds the manager and the plugin.
