@@ -8,18 +8,16 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use clap::builder::NonEmptyStringValueParser;
 use kube::api::{Api, ApiResource, DynamicObject, ListParams, PostParams};
-use kube::client::ClientBuilder;
 use kube::core::NamespaceResourceScope;
 use kube::{Client, Config, Resource};
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::{ds_label, label};
 use lws_core::model::decode::Lenient;
-use lws_core::runtime::with_address;
 use serde::de::DeserializeOwned;
-use tower::util::MapErrLayer;
+use tokio::process::Command;
 
-use crate::{kubeconfig, objects, request_timeout};
+use crate::{kubeconfig, login, objects, request_timeout};
 
 /// The parameters of a create request that is a server-side dry run.
 pub const DRY_RUN: PostParams = PostParams {
@@ -88,7 +86,7 @@ impl Connection {
     /// Creates a client from the flags, the kubeconfig or the in-cluster configuration.
     pub async fn connect(&self) -> Result<Cluster> {
         let mut config = self
-            .config()
+            .config(Command::new("kubectl"))
             .await
             .context("cannot load the cluster configuration; set KUBECONFIG or --kubeconfig")?;
         if let Some(namespace) = &self.namespace {
@@ -103,9 +101,7 @@ impl Connection {
             auth.impersonate_groups = Some(self.as_group.clone());
         }
         let namespace = config.default_namespace.clone();
-        let add_address = MapErrLayer::new(with_address(config.cluster_url.to_string()));
-        let builder = ClientBuilder::try_from(config).context("cannot create the API client")?;
-        let client = builder.with_layer(&add_address).build();
+        let client = login::client(config).context("cannot create the API client")?;
         let client = request_timeout::apply(client, self.request_timeout.unwrap_or_default());
         Ok(Cluster { client, namespace })
     }
@@ -128,12 +124,28 @@ impl Connection {
         flags
     }
 
-    async fn config(&self) -> Result<Config> {
+    async fn config(&self, mut kubectl: Command) -> Result<Config> {
         let files = match &self.kubeconfig {
             Some(path) => vec![path.clone()],
             None => kubeconfig::default_files(env::var_os("KUBECONFIG"), env::home_dir()),
         };
-        kubeconfig::load(&files, self.context.clone(), Config::incluster).await
+        let load = || kubeconfig::load(&files, self.context.clone(), Config::incluster);
+        let config = load().await?;
+        let provider = config.auth_info.auth_provider.as_ref();
+        if provider.is_none_or(|it| it.name != "oidc") {
+            return Ok(config);
+        }
+        if let Some(path) = &self.kubeconfig {
+            kubectl.arg("--kubeconfig").arg(path);
+        }
+        if let Some(context) = &self.context {
+            kubectl.arg("--context").arg(context);
+        }
+        if let Some(timeout) = self.request_timeout {
+            kubectl.arg(format!("--request-timeout={}ms", timeout.as_millis()));
+        }
+        login::renew_token(kubectl).await?;
+        load().await
     }
 }
 
@@ -195,6 +207,30 @@ mod tests {
             connection.cluster_flags(),
             " --kubeconfig='my clusters/east' --context='prod$eu'"
         );
+    }
+
+    #[tokio::test]
+    async fn token_of_an_auth_provider_is_the_one_that_kubectl_has_renewed() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let text = |token| {
+            format!(
+                "{{clusters: [{{name: a, cluster: {{server: 'http://remote'}}}}], \
+                contexts: [{{name: a, context: {{cluster: a, user: a}}}}], \
+                users: [{{name: a, user: {{auth-provider: {{name: oidc, config: {{id-token: {token}}}}}}}}}]}}"
+            )
+        };
+        std::fs::write(&file, text("expired")).unwrap();
+        let connection = Connection {
+            kubeconfig: Some(file.path().into()),
+            context: Some("a".into()),
+            ..Connection::default()
+        };
+        let mut kubectl = Command::new("sh");
+        let script = r#"[ "$3 $4" = "--context a" ] && echo "$0" >"$2""#;
+        kubectl.args(["-c", script, &text("renewed")]);
+
+        let auth = connection.config(kubectl).await.unwrap().auth_info;
+        assert_eq!(auth.auth_provider.unwrap().config["id-token"], "renewed");
     }
 
     #[tokio::test]

@@ -17,6 +17,7 @@ mod examples;
 mod fixtures;
 mod forecast;
 mod kubeconfig;
+mod login;
 mod logs;
 mod manager;
 mod manifest;
