@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use lws_api::leaderworkerset::GroupIdentity;
-use lws_api::names::{annotation, ds_label};
+use lws_api::names::{annotation, ds_label, label};
 
 use super::change::{Delta, Object, Objects, deltas, in_namespace};
 use super::index::Index;
@@ -130,6 +130,7 @@ impl Cache {
         self.record_latest_version(Kind::PodDisruptionBudget, &change);
         let mut triggers = Triggers::default();
         let mut namespaces = BTreeSet::new();
+        let mut edited = Vec::new();
         for delta in deltas(&self.disruptions.pdbs, change) {
             replace(&mut self.disruptions.pdbs, &delta);
             update_index(&mut self.disruptions.by_controller, &delta, controller_uid);
@@ -137,16 +138,36 @@ impl Cache {
                 continue;
             }
             triggers.add_for_ds_child(&delta);
+            let is_edit = !delta.changes(|pdb| (&pdb.meta.labels, &pdb.meta.controller_ref));
             for pdb in delta.versions() {
                 triggers.lws.extend(controlling_lws(&pdb.meta));
-                namespaces.insert(pdb.meta.key.namespace.clone());
+                if is_edit {
+                    edited.push(pdb.clone());
+                } else {
+                    namespaces.insert(pdb.meta.key.namespace.clone());
+                }
             }
         }
-        // Enqueue every set in the namespace that has a `disruptionPolicy`. Any PodDisruptionBudget
-        // can select a set's pods, or take the name that the set needs for its own budget.
+        // A new or deleted PodDisruptionBudget can have the name that any set needs for its own.
+        // An edit affects only the sets whose pods the budget can select.
+        // Test: `edited_budget_enqueues_only_the_sets_that_it_can_select`.
+        let sets_in = |namespace| in_namespace(&self.leader_worker_sets, namespace);
+        let selectable = edited.iter().flat_map(|pdb| {
+            let selector = pdb.selector();
+            sets_in(&*pdb.meta.key.namespace).filter(move |lws| {
+                let mut labels = BTreeMap::from([(label::NAME.into(), lws.key().name.to_string())]);
+                labels.extend(
+                    lws.meta
+                        .ds_key()
+                        .map(|ds| (ds_label::NAME.into(), ds.name.to_string())),
+                );
+                !selector.as_ref().is_some_and(|it| it.rules_out(&labels))
+            })
+        });
         for lws in namespaces
             .iter()
-            .flat_map(|name| in_namespace(&self.leader_worker_sets, name))
+            .flat_map(|it| sets_in(&**it))
+            .chain(selectable)
         {
             if self.has_disruption_policy(lws) {
                 triggers.lws.insert(lws.key().clone());

@@ -1,6 +1,6 @@
 //! Computes which nodes a pod template can use, and whether two templates compete for nodes.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use lws_api::names::ds_label;
@@ -105,7 +105,13 @@ pub fn competing_peers<'a>(lws: &'a Lws, cache: &'a Cache) -> Vec<&'a Lws> {
     let mut peers = Vec::from_iter(cache.peers_of(lws));
     if peers.len() > 1 {
         let pool = Pool::of(lws, cache);
-        peers.retain(|peer| peer.key() == lws.key() || pool.competes_with(&Pool::of(peer, cache)));
+        // The slices of a role have the same pool, and computing one visits every node.
+        let mut competes = BTreeMap::new();
+        peers.retain(|peer| {
+            let key = (peer.meta.label(ds_label::ROLE), Pool::key(peer));
+            let compare = || pool.competes_with(&Pool::of(peer, cache));
+            peer.key() == lws.key() || *competes.entry(key).or_insert_with(compare)
+        });
     }
     peers
 }

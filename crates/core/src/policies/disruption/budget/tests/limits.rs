@@ -343,6 +343,26 @@ fn change_of_a_worker_triggers_only_a_set_with_a_policy() {
     }
 }
 
+#[test]
+fn edited_budget_enqueues_only_the_sets_that_it_can_select() {
+    let budget = |selected: &Value, min_available: u32| {
+        let spec = json!({"selector": {"matchLabels": selected}, "minAvailable": min_available});
+        let metadata = json!({"name": "other", "uid": "other"});
+        let budget = Builder::<Pdb>::from_json(json!({"metadata": metadata, "spec": spec}));
+        budget.namespace("ns").version(min_available)
+    };
+    for (selected, expected) in [
+        (json!({label::NAME: "y"}), false),
+        (json!({label::NAME: "x"}), true),
+        (json!({"app": "llm"}), true),
+    ] {
+        let mut cache = running(protected(2, 1), &[2]);
+        assert!(cache.put(budget(&selected, 1)).lws.contains(&key("x")));
+        let triggers = cache.put(budget(&selected, 2));
+        assert_eq!(triggers.lws.contains(&key("x")), expected, "{selected}");
+    }
+}
+
 /// Returns a cache with the DisaggregatedSet `pd`. Its role `a` has the children `x` and `y` with 2
 /// groups each, and the pods of the deleted child `z` still run.
 fn role_with_two_children() -> Cache {
