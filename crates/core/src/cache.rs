@@ -25,6 +25,7 @@ mod scheduling;
 mod stuck;
 mod triggers;
 mod unschedulable;
+mod unstored_restarts;
 
 #[cfg(test)]
 mod tests;
@@ -50,6 +51,7 @@ pub(crate) use self::role_scope::RoleScope;
 use self::scheduling::Gangs;
 pub use self::scheduling::{PodGroups, PriorityClasses};
 pub use self::triggers::Triggers;
+use crate::model::state::Restart;
 use crate::model::{
     ControllerRef, Deployment, Ds, Group, GroupView, Health, IgnoredContainers, Kind, Lws, Meta,
     Node, ObjectKey, Pod, ReplicaSet, Revision, RoleScaler, Service, StatefulSet, Target, Uid,
@@ -97,6 +99,8 @@ pub struct Cache {
     unstored_failures: BTreeMap<Uid, failed_starts::UnstoredFailures>,
     /// The group failures to add to `status.recentFailures`, by the UID of the LeaderWorkerSet.
     observed_failures: BTreeMap<Uid, Vec<RecentFailure>>,
+    /// The restart that each group has failed to store, with the UID of its LeaderWorkerSet.
+    unstored_restarts: BTreeMap<ObjectKey, (Uid, Arc<Restart>)>,
     gangs: Gangs,
     domains: compute_domains::ComputeDomains,
     disruptions: disruption::Disruptions,

@@ -18,6 +18,7 @@ use super::Cache;
 use super::change::{Delta, Object, in_namespace};
 use super::pods::{group_of, is_gated_leader};
 use super::predicates::is_routine_status_update;
+use crate::model::state::RestartCounts;
 use crate::model::{
     ControllerRef, Deployment, Ds, Lws, Meta, Node, ObjectKey, Pod, ReplicaSet, SchedulerProvider,
     Service, StatefulSet, Workload, state,
@@ -106,10 +107,14 @@ impl Triggers {
 }
 
 /// Returns whether two versions of a LeaderWorkerSet have the same spec and annotations. Ignores
-/// `replicas`, which an autoscaler can change often.
+/// `replicas` and valid restart counts, which can change often.
 // Test: `any_edit_but_scaling_triggers_the_running_groups`.
 fn has_same_group_settings(old: &Lws, new: &Lws) -> bool {
-    if old.unsupported != new.unsupported || old.meta.annotations != new.meta.annotations {
+    if old.unsupported != new.unsupported || !settings(old).eq(settings(new)) {
+        return false;
+    }
+    // Malformed counts block the recreation of any group, until the user corrects them.
+    if have_counts_changed(old, new) && RestartCounts::read(&old.meta).is_err() {
         return false;
     }
     if old.spec.replicas == new.spec.replicas {
@@ -120,20 +125,35 @@ fn has_same_group_settings(old: &Lws, new: &Lws) -> bool {
     scaled == new.spec
 }
 
+/// Returns the annotations of `lws`, without those that store the restart counts.
+fn settings(lws: &Lws) -> impl Iterator<Item = (&str, &str)> {
+    let annotations = lws.meta.annotations.iter();
+    annotations.filter(|(key, _)| !RestartCounts::ANNOTATIONS.contains(key))
+}
+
+fn have_counts_changed(old: &Lws, new: &Lws) -> bool {
+    RestartCounts::ANNOTATIONS
+        .iter()
+        .any(|key| old.meta.annotation(key) != new.meta.annotation(key))
+}
+
 impl Cache {
     /// Enqueues a changed LeaderWorkerSet, and some of its groups:
     ///
     /// - All groups if the set is new, because they may have been reconciled before it was cached.
     /// - All groups if a setting changed, because many settings apply without a rollout.
-    /// - If the set was scaled or deleted, only the groups that are waiting: behind a scheduling
-    ///   gate, in a restart backoff, or stopped at their restart limit.
+    /// - If the set was scaled or deleted, or its restart counts changed, only the groups that are
+    ///   waiting: behind a scheduling gate, in a restart backoff, stopped at their restart limit,
+    ///   or to store a restart.
     pub(super) fn trigger_for_lws(&self, delta: &Delta<Lws>, triggers: &mut Triggers) {
         let Some(lws_key) = delta.versions().next().map(|object| object.key().clone()) else {
             return;
         };
         let affects_groups = match (&delta.old, &delta.new) {
             (Some(old), Some(new)) if has_same_group_settings(old, new) => {
+                triggers.add_groups(self.unstored_restarts(new).map(|(group, _)| group));
                 old.meta.generation != new.meta.generation
+                    || have_counts_changed(old, new)
                     || old.meta.is_terminating() != new.meta.is_terminating()
             }
             (_, Some(_)) => {

@@ -130,7 +130,7 @@ pub use self::pod_template::{
     is_leader_excluded, leader_address, leader_name, leader_requests_tpus, raw_group_size,
     raw_leader_name, scheduling_level, subgroup_topology, workload_name,
 };
-pub use self::restart_counts::{RestartCounts, RestartCountsError};
+pub use self::restart_counts::{Restart, RestartCounts, RestartCountsError};
 pub use self::unready::UnreadyRecord;
 pub use self::worker_record::WorkerRecord;
 use super::identity::sha256_hex;

@@ -466,7 +466,8 @@ impl Runtime {
                 self.ignored_children.remove(key);
                 self.scale_delays.remove(key);
             }
-            Controller::Group | Controller::Capacity | Controller::ComputeDomain => {}
+            Controller::Group => self.cache_mut().set_unstored_restart(key, None),
+            Controller::Capacity | Controller::ComputeDomain => {}
         }
     }
 }

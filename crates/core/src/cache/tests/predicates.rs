@@ -1,6 +1,7 @@
 //! Updates that trigger no reconcile, and similar ones that do. [`super`] explains the fixtures.
 
 use super::*;
+use crate::model::state::RestartCounts;
 
 /// Builds a cache with the leader and worker StatefulSet of group 0.
 fn group() -> Cache {
@@ -177,4 +178,15 @@ fn any_edit_but_scaling_triggers_the_running_groups() {
         assert_eq!(triggers_group(edited), expected, "{spec}");
     }
     assert!(triggers_group(testing::lws("x").annotation("any", "value")));
+}
+
+#[test]
+fn restart_counts_trigger_a_running_group_only_when_they_are_corrected() {
+    let with = |counts| testing::lws("x").annotation(RestartCounts::ANNOTATIONS[0], counts);
+    for (old, expected) in [("{}", false), ("null", true)] {
+        let mut cache = group();
+        cache.put(with(old));
+        let triggers = cache.put(with(r#"{"r/1":1}"#).version(2));
+        assert_eq!(triggers.groups.contains(&key("x-0")), expected, "{old}");
+    }
 }

@@ -20,6 +20,7 @@ use super::{
 use crate::cache::Cache;
 use crate::controllers::removal::Removal;
 use crate::model::Timers;
+use crate::model::state::Restart;
 use crate::model::{EVICTED, Kind, Lws, ObjectKey, Pod, Uid, state};
 use crate::plan::ownership::check_owner;
 use crate::plan::{FailureKind, Plan, PlanError, Reason, RecordedFailure};
@@ -35,6 +36,8 @@ pub struct GroupPlan {
     pub creates_workers_for: Option<Uid>,
     /// The entry for `status.recentFailures`, valid once all steps have succeeded.
     pub failure: Option<RecentFailure>,
+    /// The restart that the plan counts, with the UID of the LeaderWorkerSet.
+    pub restart: Option<(Uid, Arc<Restart>)>,
     /// The names of the Nodes that this reconcile is the first to find deleted. The cache records
     /// the current time as their deletion time.
     pub deleted_nodes: Vec<Arc<str>>,
@@ -55,6 +58,7 @@ impl GroupPlan {
                 cache.remove_tombstone(group, uid);
             }
         }
+        cache.set_unstored_restart(group, self.restart.clone().filter(|_| !is_complete));
         if let Some(leader) = &self.creates_workers_for {
             cache.record_worker_sts_creation(leader, now);
         }
@@ -79,6 +83,7 @@ pub fn plan(snapshot: &GroupSnapshot, now: Timestamp) -> GroupPlan {
     let stuck_pods = node_loss::stuck_pods(snapshot, &timers);
     let stalled = held_by_finalizer::stalled_deletions(snapshot, &timers);
     let failure = recent_failure(snapshot, &verdict, now);
+    let restart = counted_restart(&verdict);
     let creates_workers_for = match &verdict {
         GroupVerdict::Keep(group, sync) if sync.children.creates_workers() => {
             Some(group.leader.meta.uid.clone())
@@ -101,6 +106,7 @@ pub fn plan(snapshot: &GroupSnapshot, now: Timestamp) -> GroupPlan {
         handled_tombstones,
         creates_workers_for,
         failure,
+        restart,
         deleted_nodes: snapshot.lost_nodes.unrecorded_deletions(),
     }
 }
@@ -145,7 +151,7 @@ fn emit(snapshot: &GroupSnapshot, verdict: GroupVerdict<'_>, now: Timestamp, pla
                 .extend(respond::record_failure(&group, &failure, now));
         }
         GroupVerdict::CountRestart(group, counts) => {
-            plan.steps.push(respond::store_counts(&group, &counts));
+            plan.steps.push(respond::store_counts(&group, counts));
         }
         GroupVerdict::Respond(group, response) => emit_response(&group, response, now, plan),
         GroupVerdict::Recreate(group, removal) => {
@@ -163,7 +169,7 @@ fn emit_response(group: &GroupContext<'_>, response: Response, now: Timestamp, p
             // the manager crashes in between.
             // Test: `count_is_stored_with_a_precondition_before_the_deletion`.
             if let Some(counts) = counts {
-                plan.steps.push(respond::store_counts(group, &counts));
+                plan.steps.push(respond::store_counts(group, counts));
             }
             plan.steps.extend(blame::record(group, None, now));
             let removal = Removal::PodFailed(cause);
@@ -204,6 +210,18 @@ fn emit_gates(update: Option<GateUpdate<'_>>, now: Timestamp, plan: &mut Plan) {
     if let Some(update) = update {
         plan.steps.extend(update.steps(now));
     }
+}
+
+fn counted_restart(verdict: &GroupVerdict<'_>) -> Option<(Uid, Arc<Restart>)> {
+    let (group, counts) = match verdict {
+        GroupVerdict::CountRestart(group, counts) => (group, counts),
+        GroupVerdict::Respond(group, Response::Recreate { counts, .. }) => {
+            (group, counts.as_ref()?)
+        }
+        _ => return None,
+    };
+    let restart = counts.last_restart(group.leader.meta.label(label::REVISION), group.index())?;
+    Some((group.lws.meta.uid.clone(), Arc::new(restart)))
 }
 
 /// Returns the `status.recentFailures` entry for the failure that recreates or stops the group, if

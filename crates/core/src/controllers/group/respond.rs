@@ -215,8 +215,13 @@ pub(super) fn store_failure(
     steps::patch_pod(group.leader, body, Reason::FailureRecorded)
 }
 
-/// Stores the restart counts, unless another reconcile has changed them since they were read.
-pub(super) fn store_counts(group: &GroupContext<'_>, counts: &RestartCounts) -> Step {
+/// Stores the restart counts, unless another reconcile has changed them since they were read. Adds
+/// the restarts that other groups have failed to store.
+// Test: `one_write_counts_the_restarts_of_all_groups_that_had_a_conflict`.
+pub(super) fn store_counts(group: &GroupContext<'_>, mut counts: RestartCounts) -> Step {
+    for restart in &group.snapshot.unstored_restarts {
+        counts.add(restart);
+    }
     let leader = &group.leader.key().name;
     steps::patch_lws(group.lws, counts.patch(), Reason::GroupFailed)
         .context(format!("updating group restart count for {leader}"))

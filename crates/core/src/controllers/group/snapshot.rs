@@ -10,6 +10,7 @@ use super::pacing::PacingSnapshot;
 use crate::cache::{Cache, LostNodes, Tombstone, WorkerStsDeletions};
 use crate::controllers::stored_revisions::by_key;
 use crate::gang_scheduling::GangSnapshot;
+use crate::model::state::Restart;
 use crate::model::state::failure_log::FailureLog;
 use crate::model::{
     CompactMap, ControllerRef, Deployment, GroupView, IgnoredContainers, Kind, Lws, Meta, Node,
@@ -92,6 +93,8 @@ pub struct GroupSnapshot {
     pub is_evictable: bool,
     /// The log of group failures that count against nodes, if `capacityPolicy.avoidNodes` is set.
     pub failure_log: Option<FailureLog>,
+    /// The restarts that the set's groups have failed to store.
+    pub unstored_restarts: Vec<Arc<Restart>>,
     /// The gang scheduling objects of this group.
     pub gangs: GangSnapshot,
 }
@@ -177,6 +180,10 @@ fn observe_leader(leader: &Arc<Pod>, cache: &Cache, snapshot: &mut GroupSnapshot
         let revision = leader.meta.label(label::REVISION);
         snapshot.revision = by_key(cache.revisions_of(lws.key()), &lws.meta.uid, revision).cloned();
         snapshot.failure_log = cache.failure_log_for(lws);
+        snapshot.unstored_restarts = cache
+            .unstored_restarts(lws)
+            .map(|(_, restart)| restart.clone())
+            .collect();
         if !snapshot.lost_nodes.is_empty() {
             snapshot.pools = NodePools::observe(lws, cache);
         }

@@ -31,7 +31,7 @@ const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// objects.
 const OWNERSHIP_INTERVAL: Duration = Duration::from_secs(1);
 /// The requeue delay after storing the restart counts. A requeue is needed because they are stored
-/// on the LeaderWorkerSet, and that write triggers no reconcile of the group.
+/// on the LeaderWorkerSet, and that write triggers no reconcile of a running group.
 const COUNTED_DELAY: Duration = Duration::from_millis(10);
 /// How often to retry an eviction that the API server refuses. `kubectl drain` uses the same
 /// interval.

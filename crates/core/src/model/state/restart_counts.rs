@@ -34,7 +34,23 @@ pub struct RestartCounts {
     counted_leaders: BTreeMap<String, String>,
 }
 
+/// One restart of a group, which can be added to a later version of the counts.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Restart {
+    key: String,
+    /// The group's count, including this restart.
+    count: i32,
+    /// The digest of the UID of the leader that failed.
+    leader: String,
+}
+
 impl RestartCounts {
+    /// The annotations that store the counts.
+    pub const ANNOTATIONS: [&str; 2] = [
+        annotation::GROUP_RESTART_COUNTS,
+        annotation::GROUP_RESTART_CHARGED_LEADERS,
+    ];
+
     /// Reads the counts from a LeaderWorkerSet.
     ///
     /// # Errors
@@ -152,6 +168,26 @@ impl RestartCounts {
         self.counted_leaders
             .get(&key)
             .is_some_and(|stored| UidBinding::new(leader).matches_digest(stored))
+    }
+
+    /// Returns the last restart that was counted for a group.
+    pub fn last_restart(&self, revision_key: &str, group_index: &str) -> Option<Restart> {
+        let key = Self::key(revision_key, group_index);
+        Some(Restart {
+            count: *self.counts.get(&key)?,
+            leader: self.counted_leaders.get(&key)?.clone(),
+            key,
+        })
+    }
+
+    /// Counts `restart`, unless the group's count has changed since the restart was decided.
+    // Test: `count_that_has_changed_since_the_conflict_is_kept`.
+    pub fn add(&mut self, restart: &Restart) {
+        let Restart { key, count, leader } = restart;
+        if self.counts.get(key).copied().unwrap_or(0) == count - 1 {
+            self.counts.insert(key.clone(), *count);
+            self.counted_leaders.insert(key.clone(), leader.clone());
+        }
     }
 
     /// Removes the count of a group. Returns whether it existed.

@@ -402,6 +402,13 @@ impl Fixture {
         Reconciled { plan }
     }
 
+    /// Plans the group of `leader` as if its first write had a conflict.
+    pub fn conflict(&mut self, leader: &str) {
+        let now = time(self.now_seconds);
+        let plan = plan(&self.snapshot(leader), now);
+        plan.record_outcome(&mut self.cache, &key(leader), false, now);
+    }
+
     fn record(&mut self, intent: &Intent) {
         let (kind, name) = (intent.target().kind, &*intent.target().key.name);
         let (uid, patch) = match intent {

@@ -112,6 +112,37 @@ fn count_is_stored_with_a_precondition_before_the_deletion() {
     );
 }
 
+/// Builds three groups that have failed. The writes of groups 1 and 2 have had a conflict.
+fn after_conflicts() -> Fixture {
+    let mut fixture = with_limit(json!(3));
+    fixture.set_leader_sts(3, "r");
+    fixture.restart("x-0-1");
+    for index in [1, 2] {
+        fixture.add_group(index);
+        fixture.restart(&format!("x-{index}-1"));
+        fixture.conflict(&format!("x-{index}"));
+    }
+    fixture
+}
+
+#[test]
+fn one_write_counts_the_restarts_of_all_groups_that_had_a_conflict() {
+    let mut fixture = after_conflicts();
+    fixture.assert_writes("x-0", COUNT_AND_DELETE);
+    fixture.assert_writes("x-1", ["delete Pod x-1"]);
+    fixture.assert_writes("x-2", ["delete Pod x-2"]);
+    assert_eq!(fixture.restart_counts(), r#"{"r/0":1,"r/1":1,"r/2":1}"#);
+    assert_eq!(fixture.snapshot("x-0").unstored_restarts, []);
+}
+
+#[test]
+fn count_that_has_changed_since_the_conflict_is_kept() {
+    let mut fixture = after_conflicts();
+    fixture.set_restart_counts(r#"{"r/1":2}"#);
+    fixture.reconcile("x-0");
+    assert_eq!(fixture.restart_counts(), r#"{"r/0":1,"r/1":2,"r/2":1}"#);
+}
+
 #[test]
 fn malformed_counts_block_recreation() {
     for (stored, error) in [
