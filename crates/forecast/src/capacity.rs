@@ -28,6 +28,10 @@ pub(crate) struct Capacities<'a> {
     /// The topology domain of each slice, if `placementPolicy` limits a slice to one domain and the
     /// slice has scheduled pods.
     slice_domains: BTreeMap<u64, &'a str>,
+    /// The nodes on which any pod of the set fits.
+    candidates: Vec<Candidate<'a>>,
+    /// The `candidates` in each of the `slice_domains`.
+    domain_candidates: BTreeMap<&'a str, Vec<Candidate<'a>>>,
     /// Whether the desired groups that do not run yet fit, for example those of a manifest.
     pub of_missing_groups: Capacity,
     /// The capacity that those groups take.
@@ -97,11 +101,29 @@ impl<'a> Capacities<'a> {
                 }
             }
         }
+        let templates = needs.iter().flat_map(|group| &group.pods);
+        let indexes = BTreeSet::from_iter(templates.flat_map(|it| &it.pool).copied());
+        let candidates = Vec::from_iter(
+            indexes
+                .into_iter()
+                .filter_map(|index| Some((index, snapshot.nodes.get(index)?))),
+        );
+        let mut domain_candidates =
+            BTreeMap::from_iter(slice_domains.values().map(|domain| (*domain, Vec::new())));
+        if let Some(topology) = &set.slice_topology {
+            for &(index, node) in &candidates {
+                if let Some(nodes) = domain_candidates.get_mut(label_of(node.object, topology)) {
+                    nodes.push((index, node));
+                }
+            }
+        }
         let mut capacities = Self {
             set,
             snapshot,
             needs,
             slice_domains,
+            candidates,
+            domain_candidates,
             of_missing_groups: Capacity::Yes,
             reserved: Reserved::default(),
             without_node: Vec::new(),
@@ -163,7 +185,8 @@ impl<'a> Capacities<'a> {
     /// Returns whether a node could run new pods of both sets, or the sets share a ResourceQuota.
     pub fn competes_with(&self, other: &Self) -> bool {
         let namespace = namespace_of(self.set.subject.object);
-        !self.candidates().is_disjoint(&other.candidates())
+        let indexes = BTreeSet::from_iter(self.candidates.iter().map(|(index, _)| index));
+        other.candidates.iter().any(|(it, _)| indexes.contains(it))
             || (namespace == namespace_of(other.set.subject.object)
                 && quota::exists(self.snapshot.cluster, namespace))
     }
@@ -376,8 +399,16 @@ impl<'a> Capacities<'a> {
             Err(_) if attempt(Preemption::IfLowerPriority).is_ok() => {
                 unknown(UnknownReason::Preemption)
             }
+            Err(_) if self.may_get_devices_from_dra(groups) => unknown(UnknownReason::Devices),
             Err(lack) => Capacity::No { lack },
         }
+    }
+
+    // Test: `devices_that_a_dra_driver_can_provide_are_not_known_to_be_lacking`.
+    fn may_get_devices_from_dra(&self, groups: &[Added<'_>]) -> bool {
+        let templates = groups.iter().flat_map(|(group, _)| &group.pods);
+        let mut devices = templates.flat_map(|it| it.devices.keys());
+        devices.any(|it| self.snapshot.is_backed_by_dra(it))
     }
 
     /// Finds a constraint of the groups that the estimate does not model.
@@ -456,19 +487,13 @@ impl<'a> Capacities<'a> {
         }
     }
 
-    /// Returns the indexes of the nodes on which any pod of the set fits.
-    fn candidates(&self) -> BTreeSet<usize> {
-        let templates = self.needs.iter().flat_map(|group| &group.pods);
-        templates.flat_map(|it| &it.pool).copied().collect()
-    }
-
     /// Lists the candidate nodes that a slice may use, except the drained or lost ones.
     fn nodes_for(&self, reserved: &Reserved<'_>, slice: u64) -> Vec<Candidate<'a>> {
-        let nodes = self.candidates().into_iter();
+        let domain = self.slice_domains.get(&slice);
+        let in_domain = domain.and_then(|it| self.domain_candidates.get(it));
+        let nodes = in_domain.unwrap_or(&self.candidates).iter().copied();
         nodes
-            .filter_map(|index| Some((index, self.snapshot.nodes.get(index)?)))
             .filter(|(_, it)| !reserved.removed.contains(it.name))
-            .filter(|(_, it)| self.is_in_slice(it.name, slice))
             .collect()
     }
 }

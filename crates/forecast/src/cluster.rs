@@ -36,6 +36,8 @@ pub struct Cluster {
     pub claims: Vec<Value>,
     /// The PersistentVolumes. May be incomplete.
     pub volumes: Vec<Value>,
+    /// The DeviceClasses. May be incomplete.
+    pub device_classes: Vec<Value>,
 }
 
 /// The summed requests of pods, by the priority of the pods.
@@ -197,6 +199,13 @@ impl<'a> ClusterIndex<'a> {
     pub fn domains_with_groups(&self, namespace: &str, topology: &str) -> BTreeSet<&'a str> {
         let nodes = self.group_nodes.get(namespace).into_iter().flatten();
         nodes.map(|node| self.domain(node, topology)).collect()
+    }
+
+    /// Returns whether a DRA driver can provide an extended resource, which its nodes then do not
+    /// report as allocatable.
+    pub fn is_backed_by_dra(&self, resource: &str) -> bool {
+        let mut classes = self.cluster.device_classes.iter();
+        classes.any(|it| str_at(it, "/spec/extendedResourceName") == resource)
     }
 
     /// Returns whether a PersistentVolumeClaim is being deleted, so that no new pod can mount it.

@@ -154,10 +154,10 @@ impl PredictedOutcome {
         }
     }
 
-    /// If the pods have no probe, replaces `Degraded` and better outcomes with `Unprobed`. Without
-    /// a probe, a new group counts as ready before it can serve.
+    /// If the pods have no probe, replaces the [safe](Self::is_safe) outcomes with `Unprobed`.
+    /// Without a probe, a new group counts as ready before it can serve.
     fn unless_unprobed(self, has_probe: bool) -> Self {
-        if !has_probe && self <= Self::Degraded {
+        if !has_probe && (self <= Self::Degraded || self == Self::Unprotected) {
             Self::Unprobed
         } else {
             self

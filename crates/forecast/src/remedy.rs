@@ -163,7 +163,7 @@ fn needed_changes(
         changes.push(PolicyChange::AddPolicies);
     } else if *drain == PredictedOutcome::Unprotected {
         changes.push(PolicyChange::LimitEvictions);
-    } else if *drain == PredictedOutcome::Blocked {
+    } else if *drain == PredictedOutcome::Blocked && should_allow_eviction(set, has_capacity) {
         changes.push(PolicyChange::AllowEviction);
     }
 
@@ -209,6 +209,19 @@ fn needed_changes(
     changes
 }
 
+/// Returns whether to loosen a budget that blocks drains. Such a budget also keeps the model
+/// serving, so a surge group or another group must be able to serve instead.
+// Test: `each_remedy_improves_an_outcome_and_worsens_none`.
+fn should_allow_eviction(set: &Set<'_>, has_capacity: bool) -> bool {
+    if has_capacity && set.units.iter().all(Unit::supports_surge_eviction) {
+        // Adding the wait is enough to end the drain, so that case is not worth an edit by hand.
+        return PolicyChange::AllowEviction.suits_all_roles(set)
+            || set.units.iter().all(|it| it.wait_seconds().is_some());
+    }
+    set.units_on_critical_nodes().is_empty()
+        && !(0..set.units.len()).any(|index| set.has_one_group_of(index))
+}
+
 fn has_policy(unit: &Unit<'_>) -> bool {
     let spec = &unit.spec;
     spec.failure_policy.is_some()
@@ -236,7 +249,9 @@ pub(crate) fn others(
         PredictedOutcome::WaitsForCapacity | PredictedOutcome::DownUntilCapacity => {
             remedies.push(Remedy::AddCapacity);
         }
-        PredictedOutcome::Down { .. } if lacks_surge_capacity => remedies.push(Remedy::AddCapacity),
+        PredictedOutcome::Down { .. } | PredictedOutcome::Blocked if lacks_surge_capacity => {
+            remedies.push(Remedy::AddCapacity);
+        }
         _ => {}
     }
     match outcomes.rollout.given(true) {

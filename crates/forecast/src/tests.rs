@@ -16,6 +16,7 @@ mod drains;
 mod max_unavailable;
 mod patches;
 mod predictions;
+mod remedies;
 mod successors;
 
 const GPU: &str = "nvidia.com/gpu";
@@ -238,6 +239,15 @@ fn capacity_counts_only_the_nodes_that_would_take_a_pod() {
     ] {
         let fixture = Fixture::lws("").with_nodes(count, node);
         assert_eq!(fixture.capacity(), expected, "{count} of {node}");
+    }
+}
+
+#[test]
+fn devices_that_a_dra_driver_can_provide_are_not_known_to_be_lacking() {
+    for (free, resource, expected) in [(0, GPU, "devices"), (2, GPU, "yes"), (0, "a/b", "nodes")] {
+        let mut fixture = Fixture::lws("").with_nodes(free, "");
+        fixture.cluster.device_classes = vec![json!({"spec": {"extendedResourceName": resource}})];
+        assert_eq!(fixture.capacity(), expected, "{free} {resource}");
     }
 }
 

@@ -43,7 +43,7 @@ pub enum UnknownReason {
     Quota,
     /// Placement depends on Kueue, a scheduling gate, gang scheduling or a custom scheduler.
     Scheduler,
-    /// The pods have ResourceClaims, or request a device that no node reports.
+    /// The pods have ResourceClaims, or request a device that a DRA driver may provide.
     Devices,
     /// The pods have a required affinity or a topology spread constraint, or their slice has not
     /// been placed in a topology domain yet.

@@ -12,6 +12,7 @@ use k8s_openapi::api::core::v1::{
     Node, PersistentVolume, PersistentVolumeClaim, Pod, ResourceQuota,
 };
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
+use k8s_openapi::api::resource::v1::DeviceClass;
 use kube::api::{Api, ApiResource, DynamicObject, ListParams};
 use kube::{Client, Resource};
 use lws_api::names::{GROUP, label};
@@ -115,13 +116,14 @@ pub async fn read(client: &Client, sets: &[Manifest], patience: Patience) -> Res
         lister.list::<Node>(None, all()),
         lister.for_each::<Pod>(None, all().fields(UNFINISHED), |pod| cluster.add_pod(pod)),
     );
-    let (manager, whole_cluster, quotas, budgets, claims, volumes) = futures::join!(
+    let (manager, whole_cluster, quotas, budgets, claims, volumes, classes) = futures::join!(
         manager(client),
         whole_cluster,
         lister.list::<ResourceQuota>(namespace, all()),
         lister.list::<PodDisruptionBudget>(namespace, all()),
         lister.list::<PersistentVolumeClaim>(namespace, all()),
         lister.list::<PersistentVolume>(None, all()),
+        lister.list::<DeviceClass>(None, all()),
     );
     if let Ok((nodes, ())) = whole_cluster {
         cluster.nodes = Some(nodes);
@@ -142,6 +144,7 @@ pub async fn read(client: &Client, sets: &[Manifest], patience: Patience) -> Res
         quotas: quotas.ok(),
         claims: claims.unwrap_or_default(),
         volumes: volumes.unwrap_or_default(),
+        device_classes: classes.unwrap_or_default(),
         ..cluster
     };
     Ok(Reading { manager, cluster })
