@@ -36,6 +36,8 @@ pub struct Cluster {
     pub claims: Vec<Value>,
     /// The PersistentVolumes. May be incomplete.
     pub volumes: Vec<Value>,
+    /// The StatefulSets of the leaders. May be incomplete.
+    pub leader_stateful_sets: Vec<Value>,
     /// The DeviceClasses. May be incomplete.
     pub device_classes: Vec<Value>,
 }

@@ -3,17 +3,22 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::repeat_n;
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use lws_api::names::{REPLACEMENT_GATE, annotation, label};
+use lws_core::model::Meta;
 use lws_core::model::json::{list_at, str_at};
+use lws_core::model::state::replacements::{self, Replacement};
+use serde::Deserialize;
 use serde_json::Value;
 
 use super::cluster::Cluster;
-use super::set::{Set, annotation_of, is_terminating, label_of, namespace_of, node_of};
+use super::set::{Set, annotation_of, is_terminating, label_of, name_of, namespace_of, node_of};
 
 /// Lists the pods that need a node during a drain of the `drained` nodes: the evicted pods that a
 /// controller recreates, the pending pods, and the workers that a group has yet to create.
 ///
 /// Omits the groups of the `sets` that are evicted or have no node, which the estimate places.
+/// Also omits an Ordinal group that waits to return, because lws gives its nodes to a replacement.
 pub(crate) fn list<'a>(
     cluster: &'a Cluster,
     sets: &[Set<'_>],
@@ -38,11 +43,16 @@ pub(crate) fn list<'a>(
             competitors.push(pod);
         }
     }
+    let returning = returning_leaders(cluster);
     for members in groups.into_values() {
         let is_leader = |pod: &&Value| label_of(pod, label::WORKER_INDEX) == "0";
         let Some(leader) = members.iter().copied().find(is_leader) else {
             continue;
         };
+        // Test: `index_that_waits_to_return_takes_no_node_from_a_replacement`.
+        if returning.contains(&(namespace_of(leader), name_of(leader).to_owned())) {
+            continue;
+        }
         if node_of(leader).is_empty() && (is_of_sets(leader) || !is_pending(leader)) {
             continue;
         }
@@ -55,6 +65,20 @@ pub(crate) fn list<'a>(
         competitors.extend(repeat_n(worker.unwrap_or(leader), missing));
     }
     competitors
+}
+
+/// Returns the namespace and the name of each leader in whose place a surge group serves.
+fn returning_leaders(cluster: &Cluster) -> BTreeSet<(&str, String)> {
+    let mut leaders = BTreeSet::new();
+    for object in &cluster.leader_stateful_sets {
+        let Ok(metadata) = ObjectMeta::deserialize(&object["metadata"]) else {
+            continue;
+        };
+        let entries = replacements::read(&Meta::filtered(&metadata)).into_iter();
+        let returning = entries.filter(Replacement::is_returning);
+        leaders.extend(returning.map(|entry| (namespace_of(object), entry.group)));
+    }
+    leaders
 }
 
 fn is_recreated(pod: &Value) -> bool {

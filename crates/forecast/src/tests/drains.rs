@@ -104,6 +104,30 @@ fn evicted_pod_of_another_workload_can_take_the_free_nodes() {
 }
 
 #[test]
+fn index_that_waits_to_return_takes_no_node_from_a_replacement() {
+    use lws_core::model::state::replacements::{Cause, Replacement, State};
+
+    for (state, expected) in [
+        (State::WaitingForNodes, Serves),
+        (State::Needed, MayLoseCapacity),
+    ] {
+        let mut fixture = Fixture::lws(WAIT).with_nodes(2, "");
+        let labels = json!({label::NAME: "other", label::WORKER_INDEX: "0"});
+        let metadata = json!({"name": "other-0", "namespace": "b", "labels": labels});
+        let leader = json!({"metadata": metadata, "spec": pod_spec(8)});
+        fixture.cluster.pods.push(leader);
+        let entry = Replacement {
+            state,
+            ..Replacement::new("other-0", Cause::Recreation, at(0))
+        };
+        let annotations = json!({annotation::REPLACEMENTS: json!([entry]).to_string()});
+        let metadata = json!({"name": "other", "namespace": "b", "annotations": annotations});
+        fixture.cluster.leader_stateful_sets = vec![json!({"metadata": metadata})];
+        assert_eq!(fixture.drain(&[], &["node-0"]), [Ok(expected)]);
+    }
+}
+
+#[test]
 fn drain_beside_the_surge_group_of_a_rollout_can_stop_the_model() {
     // Both groups have the same revision, and group 0 is still loading.
     let mut fixture = Fixture::lws(&format!("replicas: 2, {WAIT}, {SURGE}")).with_nodes(2, "");

@@ -8,6 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use futures::future::try_join;
 use jiff::Timestamp;
+use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{
     Node, PersistentVolume, PersistentVolumeClaim, Pod, ResourceQuota,
 };
@@ -116,7 +117,8 @@ pub async fn read(client: &Client, sets: &[Manifest], patience: Patience) -> Res
         lister.list::<Node>(None, all()),
         lister.for_each::<Pod>(None, all().fields(UNFINISHED), |pod| cluster.add_pod(pod)),
     );
-    let (manager, whole_cluster, quotas, budgets, claims, volumes, classes) = futures::join!(
+    let of_leaders = format!("{},!{}", label::NAME, label::GROUP_INDEX);
+    let (manager, whole_cluster, quotas, budgets, claims, volumes, classes, leaders) = futures::join!(
         manager(client),
         whole_cluster,
         lister.list::<ResourceQuota>(namespace, all()),
@@ -124,6 +126,7 @@ pub async fn read(client: &Client, sets: &[Manifest], patience: Patience) -> Res
         lister.list::<PersistentVolumeClaim>(namespace, all()),
         lister.list::<PersistentVolume>(None, all()),
         lister.list::<DeviceClass>(None, all()),
+        lister.list::<StatefulSet>(None, all().labels(&of_leaders)),
     );
     if let Ok((nodes, ())) = whole_cluster {
         cluster.nodes = Some(nodes);
@@ -145,6 +148,7 @@ pub async fn read(client: &Client, sets: &[Manifest], patience: Patience) -> Res
         claims: claims.unwrap_or_default(),
         volumes: volumes.unwrap_or_default(),
         device_classes: classes.unwrap_or_default(),
+        leader_stateful_sets: leaders.unwrap_or_default(),
         ..cluster
     };
     Ok(Reading { manager, cluster })
