@@ -44,6 +44,7 @@ mod ds_stopped;
 pub mod experiment;
 mod failure_policy;
 pub mod fleets;
+mod forecast_input;
 mod gang;
 mod generators;
 mod hash;

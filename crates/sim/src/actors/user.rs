@@ -36,6 +36,8 @@ pub struct PoolUpgrade {
     pub takes_empty_nodes_first: bool,
     /// The time from the deletion of a node until its successor accepts pods.
     pub boot: Duration,
+    /// A check that a node must pass before its drain. Nodes that fail it keep their turn.
+    pub may_drain: Option<fn(&Store, &str) -> bool>,
 }
 
 /// The number of pods that each of the three nodes can hold.

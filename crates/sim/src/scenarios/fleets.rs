@@ -12,8 +12,10 @@
 //! | `outcome` | The figures of a run, and the checks of its final state |
 //! | `plans` | Scenarios: one for each way to upgrade |
 //! | `tenants` | Scenarios: one model cannot be replaced |
+//! | `gated` | Scenarios: each drain waits until the forecast calls it safe |
 //! | `single_set` | Scenarios: one model is drained while it is not at rest |
 
+mod gated;
 mod model;
 mod outcome;
 mod plans;
@@ -32,6 +34,7 @@ pub fn scenarios() -> Vec<Scenario> {
         single_set::scenarios(),
         plans::scenarios(),
         tenants::scenarios(),
+        gated::scenarios(),
     ];
     suites.into_iter().flatten().collect()
 }

@@ -16,6 +16,11 @@ use crate::invariants::{Violation, WriteContext};
 /// The time after which a drain fails the upgrade. No real provider with a limit waits this long.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2 * 3600);
 
+/// The time after which the nodes are checked again, if none has passed `may_drain`.
+const CHECK_INTERVAL: Duration = Duration::from_secs(30);
+/// The number of such checks in a row after which the upgrade is given up.
+const MAX_FAILED_CHECKS: u32 = 60;
+
 /// The state of an upgrade.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Progress {
@@ -24,6 +29,8 @@ pub(super) struct Progress {
     draining: BTreeMap<&'static str, Duration>,
     /// The successors that boot, each with the time at which it is ready, the earliest first.
     booting: VecDeque<(Duration, (Key, Value))>,
+    failed_checks: u32,
+    next_check: Option<Duration>,
 }
 
 impl Progress {
@@ -31,10 +38,13 @@ impl Progress {
         self.remaining = upgrade;
     }
 
-    /// Returns the times at which successors are ready and drains time out.
+    /// Returns the times at which successors are ready, drains time out and nodes are checked.
     pub fn deadlines(&self) -> impl Iterator<Item = Duration> {
         let boots = self.booting.iter().map(|(ready, _)| ready);
-        boots.chain(self.draining.values()).copied()
+        boots
+            .chain(self.draining.values())
+            .chain(&self.next_check)
+            .copied()
     }
 
     fn nodes_in_progress(&self) -> usize {
@@ -43,12 +53,14 @@ impl Progress {
 }
 
 impl World {
-    /// Returns whether the upgrade has replaced every node, or a drain has timed out.
+    /// Returns whether the upgrade has replaced every node, or has timed out.
     pub(super) fn has_pool_upgrade_ended(&self) -> bool {
         let upgrade = &self.pool_upgrade;
         let is_complete =
             upgrade.remaining.old_nodes.is_empty() && upgrade.nodes_in_progress() == 0;
-        is_complete || upgrade.draining.values().any(|limit| *limit <= self.now)
+        is_complete
+            || upgrade.failed_checks >= MAX_FAILED_CHECKS
+            || upgrade.draining.values().any(|limit| *limit <= self.now)
     }
 
     /// Deletes the drained nodes, adds the successors that have booted, and starts further drains.
@@ -87,18 +99,32 @@ impl World {
     }
 
     fn drain_next_node(&mut self) -> bool {
-        let remaining = &self.pool_upgrade.remaining;
-        if self.pool_upgrade.nodes_in_progress() >= remaining.at_once {
+        let upgrade = &mut self.pool_upgrade;
+        upgrade.next_check.take_if(|time| *time <= self.now);
+        if upgrade.nodes_in_progress() >= upgrade.remaining.at_once
+            || upgrade.remaining.old_nodes.is_empty()
+            || upgrade.next_check.is_some()
+            || upgrade.failed_checks >= MAX_FAILED_CHECKS
+        {
             return false;
         }
+        let remaining = &self.pool_upgrade.remaining;
         let goes_first = |node: &&str| {
             remaining.takes_empty_nodes_first
                 && pods_on(&self.store, node).all(|(_, pod)| is_terminating(pod))
         };
-        let next = remaining.old_nodes.iter().position(goes_first).unwrap_or(0);
-        let Some(node) = self.pool_upgrade.remaining.old_nodes.remove(next) else {
+        let mut nodes = remaining.old_nodes.iter();
+        let next = match remaining.may_drain {
+            Some(may_drain) => nodes.position(|node| may_drain(&self.store, node)),
+            None => Some(nodes.position(goes_first).unwrap_or(0)),
+        };
+        let Some(node) = next.and_then(|it| self.pool_upgrade.remaining.old_nodes.remove(it))
+        else {
+            self.pool_upgrade.failed_checks += 1;
+            self.pool_upgrade.next_check = Some(self.now + CHECK_INTERVAL);
             return false;
         };
+        self.pool_upgrade.failed_checks = 0;
         let timeout = self.now + DRAIN_TIMEOUT;
         self.pool_upgrade.draining.insert(node, timeout);
         self.start_drain(node);

@@ -7,6 +7,7 @@ use super::model::Model;
 use super::pool::{self, LOAD_SECONDS};
 use crate::actors::kubelet::ImageFault;
 use crate::actors::user::PoolUpgrade;
+use crate::apiserver::Store;
 use crate::mutants::{Mutant, Mutation};
 use crate::scenarios::prelude::*;
 use crate::world::simulate;
@@ -51,6 +52,8 @@ pub struct Upgrade {
     pub manager_crash: Option<u64>,
     /// An image that stops working before the first drain.
     pub image_fault: Option<(&'static str, ImageFault)>,
+    /// A check that a node must pass before its drain.
+    pub may_drain: Option<fn(&Store, &str) -> bool>,
 }
 
 impl Upgrade {
@@ -68,6 +71,7 @@ impl Upgrade {
             load_seconds: LOAD_SECONDS,
             manager_crash: None,
             image_fault: None,
+            may_drain: None,
         }
     }
 
@@ -121,6 +125,7 @@ impl Upgrade {
             },
             takes_empty_nodes_first: self.plan == Plan::CordonFirst,
             boot: Duration::from_secs(self.boot_seconds),
+            may_drain: self.may_drain,
         };
         let cordons_all = !matches!(self.plan, Plan::OneAtATime | Plan::FourAtATime);
         let cordoned = self.order.iter().filter(|_| cordons_all);

@@ -2,8 +2,8 @@
 //!
 //! Each cell plays one event. The forecast is made from the objects as they were before it.
 //!
-//! Quotas, upstream, `--node` and pods without a readiness probe are left to the end-to-end tests
-//! in `plugin_forecast.rs`. No test compares the predictions for upstream with a running upstream.
+//! The suite `fleets` checks `--node`. Quotas, upstream and pods without a readiness probe are left
+//! to the end-to-end tests in `plugin_forecast.rs`. No test compares the predictions for upstream with a running upstream.
 
 use jiff::SignedDuration;
 use lws_api::names::annotation::OVERRIDES;
@@ -15,6 +15,7 @@ use lws_forecast::{
 use super::{DEFAULT, MARGIN_SECONDS, OBSERVED_LOADS, recommended_overrides, set, table};
 use crate::level::Level;
 use crate::scenarios::experiment::{Experiment, Incident, Outcome, Placement};
+use crate::scenarios::forecast_input;
 use crate::scenarios::prelude::*;
 use crate::world::simulate;
 
@@ -226,8 +227,6 @@ struct Observed {
 }
 
 impl Observed {
-    /// Reads the objects, and adds the two things that the simulator only implies: each pod has a
-    /// readiness probe, and a node has a GPU for each pod that it can hold.
     fn before_event(world: &World, experiment: &Experiment) -> Self {
         let since = SignedDuration::from_secs((experiment.seconds() - DELAY / 2) as i64);
         let time = world.store.now() - since;
@@ -242,14 +241,6 @@ impl Observed {
             let objects = world.store.list_at(kind, version).into_values();
             Vec::from_iter(objects.map(|it| Value::clone(&it)))
         };
-        let (mut nodes, mut pods) = (list(Kind::Node), list(Kind::Pod));
-        for node in &mut nodes {
-            let allocatable = &mut node["status"]["allocatable"];
-            allocatable["example.com/gpu"] = allocatable["pods"].clone();
-        }
-        for pod in &mut pods {
-            pod["spec"]["containers"][0]["readinessProbe"] = json!({});
-        }
         Self {
             kind: if experiment.replicas.len() > 1 {
                 lws_core::model::Kind::DisaggregatedSet
@@ -257,13 +248,7 @@ impl Observed {
                 lws_core::model::Kind::LeaderWorkerSet
             },
             object: list(experiment.key().kind).pop().unwrap(),
-            cluster: Cluster {
-                nodes: Some(nodes),
-                pods,
-                quotas: Some(Vec::new()),
-                budgets: Some(list(Kind::PodDisruptionBudget)),
-                ..Cluster::default()
-            },
+            cluster: forecast_input::cluster(list),
         }
     }
 
