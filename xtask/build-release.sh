@@ -13,9 +13,12 @@ tools="${CARGO_TARGET_DIR:-target}/cargo-auditable"
 "${CARGO:-cargo}" build --locked --manifest-path xtask/tools/cargo-auditable/Cargo.toml \
     --package cargo-auditable --target-dir "$tools"
 
-case "$target" in *-linux-*)
-    # This variable takes precedence over all other sources of compiler flags.
-    export CARGO_ENCODED_RUSTFLAGS=-Ctarget-feature=+crt-static
+case "$target" in *-linux-gnu)
+    # This variable takes precedence over all other sources of compiler flags. The C compiler links
+    # the binaries, so it also compiles the source file.
+    CARGO_ENCODED_RUSTFLAGS="$(printf '%s\037%s' -Ctarget-feature=+crt-static \
+        -Clink-arg=xtask/static-glibc.c)"
+    export CARGO_ENCODED_RUSTFLAGS
     ;;
 esac
 # The packages determine the features of dependencies, so select both even to build one binary.

@@ -9,4 +9,5 @@ mod image {
 mod real_node {
     mod crates;
     pub mod groups;
+    mod host_names;
 }
