@@ -15,7 +15,7 @@ use crate::lag::status_lags;
 use crate::objects::{FIRST_LWS, NAMESPACE, PodMetadata, Shape};
 use crate::recorder::{ADMIN, Recorder, Recording, is_counted};
 use crate::report::{Limit, Measurement, Unit, median, table};
-use crate::{forecast, full_cluster, isolation, node_upgrade, recovery};
+use crate::{forecast, full_cluster, isolation, node_upgrade, recovery, scaling};
 
 /// The number of workers that the `recreate` case deletes to measure the median latency.
 const DELETIONS: u32 = 11;
@@ -58,6 +58,8 @@ pub enum Case {
     Isolation,
     /// Run `kubectl lws forecast -A` for 500 LeaderWorkerSets among 5,000 nodes.
     Forecast,
+    /// Run each plugin command and manager operation on a cluster, and on one ten times as large.
+    Scaling,
     /// Start groups on a full cluster, with and without capacityPolicy.
     FullCluster,
     /// Drain the nodes of all groups, with and without waitForReplacementSeconds.
@@ -84,15 +86,18 @@ impl Case {
             Self::NodeUpgrade => (1, 3, 3),
             Self::Isolation => (2, 1, 2),
             Self::Forecast => (500, 1, 2),
+            Self::Scaling => (20, 1, 2),
             Self::VllmRecovery => (1, 1, 2),
         }
     }
 
-    /// Sets the case name and the workload description of each result.
+    /// Sets the case name of each result, and its workload description unless it has one.
     fn label(self, mut results: Vec<Measurement>, workload: &str) -> Vec<Measurement> {
         for result in &mut results {
             result.case = self.name();
-            result.workload = workload.to_owned();
+            if result.workload.is_empty() {
+                workload.clone_into(&mut result.workload);
+            }
         }
         results
     }
@@ -151,6 +156,13 @@ impl Benchmark {
                     nodes,
                 )?;
                 results.extend(case.label(measurements, &format!("{sets} sets, {nodes} nodes")));
+                continue;
+            }
+            if let [case @ Case::Scaling] = cases {
+                let plugin = self.plugin.as_deref().context("no plugin")?;
+                let measurements =
+                    scaling::measure(&self.cluster, &self.manager, plugin, self.small)?;
+                results.extend(case.label(measurements, ""));
                 continue;
             }
             if let [case @ Case::FullCluster] = cases {
@@ -249,6 +261,7 @@ impl Fixture {
             | Case::NodeUpgrade
             | Case::Isolation
             | Case::Forecast
+            | Case::Scaling
             | Case::VllmRecovery => unreachable!("this case starts its own cluster"),
             Case::SteadyState => vec![self.steady_state()?],
             Case::Recreate => vec![self.recreate()?],

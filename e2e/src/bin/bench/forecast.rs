@@ -36,13 +36,11 @@ pub fn measure(
     let pool = Pool::create(&env, NAMESPACE, used_nodes)?;
     env.start_manager()?;
     env.target().create(&Vec::from_iter((0..sets).map(set)))?;
-    let ready = "-ojsonpath={.items[*].status.readyReplicas}";
     let interrupt = &cluster.interrupt;
     interrupt.wait_until("all sets are ready", TIMEOUT, || {
         // Poll slowly, because listing all sets is expensive.
         thread::sleep(Duration::from_secs(3));
-        let counts = pool.kubectl(&["get", "leaderworkersets", ready])?;
-        Ok(counts.matches('1').count() == sets)
+        Ok(pool.ready_groups()? == sets)
     })?;
 
     cluster.progress.report("forecast: nodes");

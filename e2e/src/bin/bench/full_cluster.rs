@@ -3,6 +3,7 @@
 //! Each run has its own namespace and its own nodes, on which 2 groups fit. The baseline is the
 //! same run without the policy.
 
+use std::ops::Range;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -69,23 +70,11 @@ pub struct Pool<'a> {
 impl<'a> Pool<'a> {
     /// Creates the namespace and the nodes, and waits until pods can use them.
     pub fn create(env: &'a TestEnv, name: &'static str, nodes: usize) -> Result<Self> {
-        let resources =
-            json!({"cpu": "64", "memory": "1Ti", "pods": "110", GPU: GPUS_PER_NODE.to_string()});
-        let mut objects =
-            vec![json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}})];
-        for index in 0..nodes {
-            let node = format!("{name}-{index}");
-            let labels = json!({"type": "kwok", "kubernetes.io/hostname": node, "pool": name});
-            objects.push(json!({
-                "apiVersion": "v1",
-                "kind": "Node",
-                "metadata": {"name": node, "labels": labels},
-                "status": {"capacity": resources, "allocatable": resources},
-            }));
-        }
-        env.target().create(&objects)?;
-
-        let pool = Self { env, name };
+        let namespace =
+            json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}});
+        env.target().create(&[namespace])?;
+        let pool = Self::existing(env, name);
+        pool.add_nodes(0..nodes)?;
         let selector = format!("--selector=pool={name}");
         let taints = [
             "get",
@@ -98,6 +87,35 @@ impl<'a> Pool<'a> {
             Ok(has_account && pool.kubectl(&taints)?.trim().is_empty())
         })?;
         Ok(pool)
+    }
+
+    /// Refers to a pool that [`Self::create`] has created.
+    pub fn existing(env: &'a TestEnv, name: &'static str) -> Self {
+        Self { env, name }
+    }
+
+    pub fn add_nodes(&self, indexes: Range<usize>) -> Result<()> {
+        let resources =
+            json!({"cpu": "64", "memory": "1Ti", "pods": "110", GPU: GPUS_PER_NODE.to_string()});
+        let node = |index| {
+            let node = format!("{}-{index}", self.name);
+            let labels = json!({"type": "kwok", "kubernetes.io/hostname": node, "pool": self.name});
+            json!({
+                "apiVersion": "v1",
+                "kind": "Node",
+                "metadata": {"name": node, "labels": labels},
+                "status": {"capacity": resources, "allocatable": resources},
+            })
+        };
+        self.env.target().create(&Vec::from_iter(indexes.map(node)))
+    }
+
+    /// Sums the `readyReplicas` of the LeaderWorkerSets.
+    pub fn ready_groups(&self) -> Result<usize> {
+        let counts =
+            self.kubectl(&["get", "lws", "-ojsonpath={.items[*].status.readyReplicas}"])?;
+        let counts = counts.split_whitespace().map(str::parse::<usize>);
+        Ok(counts.sum::<Result<_, _>>()?)
     }
 
     /// Builds the LeaderWorkerSet `llm`, whose pods take a second to terminate.

@@ -22,6 +22,7 @@ mod objects;
 mod recorder;
 mod recovery;
 mod report;
+mod scaling;
 mod watch;
 
 use std::fs;
@@ -39,7 +40,7 @@ const PAGE: &str = "docs/reference/performance.md";
 const BEGIN: &str = "<!-- written by `cargo xtask bench --write-docs`: begin -->\n";
 const END: &str = "<!-- written by `cargo xtask bench --write-docs`: end -->\n";
 /// The names of the measurements that [`PAGE`] shows.
-const HEADLINES: [&str; 10] = [
+const HEADLINES: [&str; 12] = [
     "wall time",
     "wall time vs. baseline creation",
     "peak RSS",
@@ -47,6 +48,8 @@ const HEADLINES: [&str; 10] = [
     "worker DELETE → leader DELETE, median",
     "process start → first write",
     "time to replace a group, median",
+    "time with maxGroupRestarts",
+    "requests with maxGroupRestarts",
     "start: groups serving",
     "serving time lost, 1 group",
     "serving time lost, 3 groups",
@@ -142,7 +145,11 @@ fn configure(arguments: &Arguments) -> Result<Benchmark> {
         Some(path) => path.canonicalize().context("invalid --manager")?,
         None => ReleaseBuild::host()?.build_manager()?,
     };
-    let needs_plugin = arguments.cases.is_empty() || arguments.cases.contains(&Case::Forecast);
+    let needs_plugin = arguments.cases.is_empty()
+        || arguments
+            .cases
+            .iter()
+            .any(|it| matches!(it, Case::Forecast | Case::Scaling));
     let plugin = match &arguments.plugin {
         Some(path) => Some(path.canonicalize().context("invalid --plugin")?),
         // The release build of the manager also builds the plugin.

@@ -13,6 +13,8 @@ pub enum Limit {
     Exactly(f64),
     /// An upper bound on the ratio to the baseline.
     TimesBaseline(f64),
+    /// Like `TimesBaseline`, but exceeding it does not fail the benchmark, whatever the unit.
+    Target(f64),
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
@@ -82,13 +84,22 @@ impl Measurement {
         self
     }
 
+    pub fn workload(mut self, workload: &str) -> Self {
+        workload.clone_into(&mut self.workload);
+        self
+    }
+
     fn is_time(&self) -> bool {
         matches!(self.unit, Unit::Seconds | Unit::Milliseconds)
     }
 
+    fn is_target(&self) -> bool {
+        self.is_time() || matches!(self.limit, Some(Limit::Target(_)))
+    }
+
     /// Returns whether this measurement fails the benchmark.
     pub fn is_failure(&self) -> bool {
-        !self.is_time() && self.is_met() == Some(false)
+        !self.is_target() && self.is_met() == Some(false)
     }
 
     /// Returns whether the value is within its limit, or `None` if it has no limit.
@@ -96,7 +107,7 @@ impl Measurement {
         Some(match self.limit? {
             Limit::AtMost(max) => self.value <= max,
             Limit::Exactly(expected) => self.value == expected,
-            Limit::TimesBaseline(max) => self.value <= max * self.baseline?,
+            Limit::TimesBaseline(max) | Limit::Target(max) => self.value <= max * self.baseline?,
         })
     }
 
@@ -104,9 +115,9 @@ impl Measurement {
         let limit = self.limit.map(|limit| match limit {
             Limit::AtMost(max) => format!("≤ {}", self.unit.format(max)),
             Limit::Exactly(expected) => self.unit.format(expected),
-            Limit::TimesBaseline(max) => format!("≤ {max} × baseline"),
+            Limit::TimesBaseline(max) | Limit::Target(max) => format!("≤ {max} × baseline"),
         });
-        let suffix = if self.is_time() { " (target)" } else { "" };
+        let suffix = if self.is_target() { " (target)" } else { "" };
         [
             Some(format!("{} ({})", self.case, self.workload)),
             Some(self.name.to_owned()),
@@ -153,7 +164,7 @@ pub fn table(results: &[Measurement]) -> String {
     let mut rows = vec![headings.map(str::to_owned)];
     for (index, result) in results.iter().enumerate() {
         let mut cells = result.cells();
-        if index > 0 && results[index - 1].case == result.case {
+        if index > 0 && results[index - 1].cells()[0] == cells[0] {
             cells[0].clear();
         }
         rows.push(cells);
