@@ -325,3 +325,37 @@ async fn pause_belongs_to_the_chosen_field_manager() -> Result<()> {
     })
     .await
 }
+
+#[tokio::test]
+async fn input_beyond_the_limits_is_refused_under_a_memory_cap() -> Result<()> {
+    let level = |n: u32| format!("a{}: &a{0} [{}]\n", n + 1, format!("*a{n}, ").repeat(10));
+    let set = |groups, size| LwsBuilder::new("llm", groups, size).json().to_string();
+    for (text, expected) in [
+        (set(10, 5_000), "llm: valid"),
+        (set(1, i32::MAX.into()), "must be at most 100000"),
+        (set(1_000_000, 2), "may have at most 1000000"),
+        (" ".repeat(33 << 20), "larger than 32 MiB"),
+        (format!("a: {}", "[".repeat(100_000)), "64 levels"),
+        (
+            format!("a0: &a0 x\n{}", String::from_iter((0..30).map(level))),
+            "1000000 keys",
+        ),
+    ] {
+        let file = tempfile::NamedTempFile::new()?;
+        std::fs::write(&file, text)?;
+        let output = std::process::Command::new("prlimit")
+            .arg(format!("--data={}", 256 << 20))
+            .arg(lws_e2e::build_plugin()?)
+            .args(["validate", "-f"])
+            .arg(file.path())
+            // Each thread's stack counts against the cap.
+            .env("TOKIO_WORKER_THREADS", "2")
+            .output()?;
+        let printed = String::from_utf8([output.stdout, output.stderr].concat())?;
+        ensure!(
+            printed.contains(expected),
+            "no {expected:?} in {printed:.500}"
+        );
+    }
+    Ok(())
+}
