@@ -8,7 +8,7 @@ use lws_api::template::PodTemplate;
 use lws_core::model::NodeFilter;
 use serde_json::{Value, json};
 
-use super::cluster::{ClusterIndex, NodeUsage};
+use super::cluster::{ClusterIndex, NodeUsage, TERMINATING};
 use super::needs::{GroupNeeds, PodNeeds};
 use super::quota;
 use super::resources::{ResourceAmounts, requests_of};
@@ -81,10 +81,11 @@ struct Evicted<'a> {
     displaced: Vec<(&'a PodNeeds<'a>, u64)>,
 }
 
-/// Whether new pods may take the capacity of pods with a lower priority.
+/// Whose capacity new pods may take.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Preemption {
     Never,
+    IfTerminating,
     IfLowerPriority,
 }
 
@@ -396,6 +397,10 @@ impl<'a> Capacities<'a> {
         };
         match attempt(Preemption::Never) {
             Ok(()) => self.unknown_reason(groups).map_or(Capacity::Yes, unknown),
+            // Test: `capacity_of_a_terminating_pod_is_neither_free_nor_lacking`.
+            Err(_) if attempt(Preemption::IfTerminating).is_ok() => {
+                unknown(UnknownReason::Termination)
+            }
             Err(_) if attempt(Preemption::IfLowerPriority).is_ok() => {
                 unknown(UnknownReason::Preemption)
             }
@@ -539,6 +544,7 @@ fn take<'a>(
     for &(needs, count) in pods {
         let priority = match preemption {
             Preemption::Never => i64::MIN,
+            Preemption::IfTerminating => TERMINATING + 1,
             Preemption::IfLowerPriority => needs.preempts_below,
         };
         let mut left = count;

@@ -42,13 +42,21 @@ pub struct Cluster {
     pub device_classes: Vec<Value>,
 }
 
+/// The priority under which terminating pods count. It is below that of any pod, because their
+/// resources become free without a preemption.
+pub(crate) const TERMINATING: i64 = i64::MIN;
+
 /// The summed requests of pods, by the priority of the pods.
 #[derive(Clone, Debug, Default)]
 pub struct RequestsByPriority(BTreeMap<i64, ResourceAmounts>);
 
 impl RequestsByPriority {
     fn add(&mut self, pod: &Value) {
-        let priority = raw(pod, "/spec/priority").as_i64().unwrap_or(0);
+        let priority = if is_terminating(pod) {
+            TERMINATING
+        } else {
+            raw(pod, "/spec/priority").as_i64().unwrap_or(0)
+        };
         let requested = self.0.entry(priority).or_default();
         for (resource, amount) in requests_of(pod) {
             let sum = requested.entry(resource).or_default();

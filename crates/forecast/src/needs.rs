@@ -8,7 +8,7 @@ use lws_api::names::{annotation, label};
 use lws_api::template::PodTemplate;
 use serde_json::{Value, json};
 
-use super::cluster::{ANTI_AFFINITY, ClusterIndex, NodeUsage};
+use super::cluster::{ANTI_AFFINITY, ClusterIndex, NodeUsage, TERMINATING};
 use super::resources::{ResourceAmounts, devices_of, requests_of};
 use super::set::{Set, Unit, annotation_of, label_of, namespace_of, node_of};
 use super::verdict::{MissingCapacity, UnknownReason};
@@ -157,7 +157,7 @@ impl<'a> PodNeeds<'a> {
             }
         }
         let preempts_below = match raw(pod, "/spec/priority").as_i64() {
-            _ if raw(pod, "/spec/preemptionPolicy") == "Never" => i64::MIN,
+            _ if raw(pod, "/spec/preemptionPolicy") == "Never" => TERMINATING + 1,
             Some(priority) => priority,
             // A template has only the name of its PriorityClass, whose value may be any.
             None if raw(pod, "/spec/priorityClassName").is_string() => i64::MAX,

@@ -252,6 +252,20 @@ fn devices_that_a_dra_driver_can_provide_are_not_known_to_be_lacking() {
 }
 
 #[test]
+fn capacity_of_a_terminating_pod_is_neither_free_nor_lacking() {
+    let mut fixture = Fixture::lws(&format!("{WAIT}, {SURGE}")).with_nodes(2, "");
+    let spec = merged(pod_spec(8), json!({"nodeName": "node-3"}));
+    let metadata = json!({"deletionTimestamp": at(0).to_string()});
+    fixture
+        .cluster
+        .add_pod(json!({"metadata": metadata, "spec": spec}));
+    assert_eq!(fixture.capacity(), "termination");
+    let drain = fixture.forecast().outcomes.drain;
+    assert!(!drain.is_safe() && !drain.is_outage(), "{drain:?}");
+    assert!(!fixture.remedies().contains(&"rollInPlace".to_owned()));
+}
+
+#[test]
 fn pods_of_other_namespaces_use_capacity() {
     let mut fixture = Fixture::lws("").with_nodes(2, "");
     let spec = merged(pod_spec(1), json!({"nodeName": "node-3"}));

@@ -52,6 +52,8 @@ pub enum UnknownReason {
     Volumes,
     /// The pods lack a toleration that they need, but admission may add it.
     Tolerations,
+    /// The pods fit only once terminating pods are gone, whose successors may need the capacity.
+    Termination,
     /// The pods fit only if the scheduler preempts pods of a lower priority.
     Preemption,
     /// The nodes or the pods of the cluster could not be listed.

@@ -6,6 +6,8 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
+use kube::Resource;
+use lws_api::rolescaler::DisaggregatedSetRoleScaler;
 use lws_core::admission::set::spelling::simplify;
 use lws_core::model::json::str_at;
 use serde_json::Value;
@@ -148,12 +150,15 @@ pub fn parse(text: &str) -> Result<Vec<Manifest>> {
     Ok(manifests)
 }
 
-/// Converts an object to a [`Manifest`]. Returns `None` for other kinds. Fails if only the case of
-/// the kind or the `apiVersion` is wrong.
+/// Converts an object to a [`Manifest`]. Returns `None` for other kinds. Fails if either the kind or
+/// the `apiVersion` shows that a set is meant, and the other is wrong.
 fn to_manifest(object: Value) -> Result<Option<Manifest>> {
     let (version, name) = (str_at(&object, "/apiVersion"), str_at(&object, "/kind"));
-    let is_meant = |kind: &Kind| kind.to_string().eq_ignore_ascii_case(name);
-    let Some(kind) = Kind::ALL.into_iter().find(is_meant) else {
+    let by_name = |kind: &Kind| kind.to_string().eq_ignore_ascii_case(name);
+    let is_scaler = name == DisaggregatedSetRoleScaler::kind(&());
+    let by_version = |kind: &Kind| kind.resource().api_version == version && !is_scaler;
+    let kinds = || Kind::ALL.into_iter();
+    let Some(kind) = kinds().find(by_name).or(kinds().find(by_version)) else {
         return Ok(None);
     };
     let expected = kind.resource();
@@ -197,6 +202,18 @@ metadata: {name: c, namespace: prod}
                 (Kind::DisaggregatedSet, "c", Some("prod"))
             ]
         );
+    }
+
+    #[test]
+    fn unknown_kind_of_our_api_groups_is_an_error() {
+        let typed = "{apiVersion: leaderworkerset.x-k8s.io/v1, kind: LeaderWokerSet}";
+        let error = parse(typed).unwrap_err().to_string();
+        assert_eq!(
+            error,
+            r#"unknown kind "LeaderWokerSet"; use LeaderWorkerSet"#
+        );
+        let scaler = "{apiVersion: disaggregatedset.x-k8s.io/v1, kind: DisaggregatedSetRoleScaler}";
+        assert_eq!(parse(scaler).unwrap(), []);
     }
 
     #[test]

@@ -208,6 +208,10 @@ fn unknown_reason(reason: UnknownReason) -> String {
             "The pods fit only if admission adds a toleration to them.",
             "To find out, apply the manifest, and look again.",
         ),
+        UnknownReason::Termination => (
+            "The group fits only once terminating pods are gone.",
+            "Run the forecast again then.",
+        ),
         UnknownReason::Preemption => (
             "The group fits only by preempting pods of a lower priority.",
             "If those pods may be preempted, the capacity is free.",

@@ -75,7 +75,11 @@ pub fn lws(snapshot: &Snapshot) -> Vec<Reason> {
             reasons.push(name_conflict(kind, meta).into())
         }
         Some((_, meta)) if has_missing_leaders(snapshot) => {
-            reasons.extend(create_failure(snapshot, meta))
+            // A Deployment has no such event, because its ReplicaSet creates the pods.
+            let reported = find_true(snapshot.conditions(), REPLICA_FAILURE)
+                .filter(|it| it.reason == "FailedCreate")
+                .map(|it| describe_create_failure(&it.message));
+            reasons.extend(create_failure(snapshot, meta).or(reported));
         }
         Some(_) => {}
         None if rejected_template(snapshot).is_some() => {}

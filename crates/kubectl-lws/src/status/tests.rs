@@ -748,3 +748,14 @@ fn reports_an_update_that_did_not_take_effect() {
     snapshot.lws.status = Some(from_json(json!({"conditions": [failure]})));
     assert_reason(&snapshot, message);
 }
+
+#[test]
+fn reports_a_leader_that_cannot_be_created_although_no_event_tells() {
+    let mut snapshot = healthy();
+    snapshot.pods.clear();
+    let message = "serviceaccount missing not found";
+    let failure = json!({"reason": "FailedCreate", "message": message, "lastTransitionTime": "1970-01-01T00:00:00Z"});
+    let failure = merged(json!({"type": "ReplicaFailure", "status": "True"}), failure);
+    snapshot.lws.status = Some(from_json(json!({"conditions": [failure]})));
+    assert_reason(&snapshot, &format!("pods cannot be created: {message}"));
+}
