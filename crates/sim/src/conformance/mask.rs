@@ -49,6 +49,9 @@ const RULES: &[(Option<Kind>, &str, MaskAction)] = &[
     (POD, "status/startTime", Ignore),
     (REVISION, "metadata/labels/controller.kubernetes.io~1hash", Present),
     (LWS, "status/conditions/*/lastTransitionTime", Ignore),
+    (LWS, "status/record/availabilityTime", Present),
+    (LWS, "status/record/overQuotaTime", Present),
+    (LWS, "status/record/updateStartTime", Present),
     // The simulator stores these in a different format. Their effects are still compared.
     (ANY, "metadata/managedFields", Ignore),
     // Defaults that no simulated component reads.
