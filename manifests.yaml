@@ -4,7 +4,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
-    app.kubernetes.io/version: v1.0.0-lws.1
+    app.kubernetes.io/version: v1.0.0-lws.2
     control-plane: controller-manager
   name: lws-system
 ---
@@ -17,7 +17,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
-    app.kubernetes.io/version: v1.0.0-lws.1
+    app.kubernetes.io/version: v1.0.0-lws.2
   name: disaggregatedsetrolescalers.disaggregatedset.x-k8s.io
 spec:
   group: disaggregatedset.x-k8s.io
@@ -154,7 +154,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
-    app.kubernetes.io/version: v1.0.0-lws.1
+    app.kubernetes.io/version: v1.0.0-lws.2
   name: disaggregatedsets.disaggregatedset.x-k8s.io
 spec:
   group: disaggregatedset.x-k8s.io
@@ -9938,7 +9938,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
-    app.kubernetes.io/version: v1.0.0-lws.1
+    app.kubernetes.io/version: v1.0.0-lws.2
   name: leaderworkersets.leaderworkerset.x-k8s.io
 spec:
   group: leaderworkerset.x-k8s.io
@@ -19646,7 +19646,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
-    app.kubernetes.io/version: v1.0.0-lws.1
+    app.kubernetes.io/version: v1.0.0-lws.2
   name: lws-controller-manager
   namespace: lws-system
 ---
@@ -19656,7 +19656,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
-    app.kubernetes.io/version: v1.0.0-lws.1
+    app.kubernetes.io/version: v1.0.0-lws.2
   name: lws-certificates-role
   namespace: lws-system
 rules:
@@ -19678,7 +19678,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
-    app.kubernetes.io/version: v1.0.0-lws.1
+    app.kubernetes.io/version: v1.0.0-lws.2
   name: lws-leader-election-role
   namespace: lws-system
 rules:
@@ -19706,7 +19706,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
-    app.kubernetes.io/version: v1.0.0-lws.1
+    app.kubernetes.io/version: v1.0.0-lws.2
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
   name: lws-disaggregatedset-admin-role
 rules:
@@ -19739,7 +19739,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
-    app.kubernetes.io/version: v1.0.0-lws.1
+    app.kubernetes.io/version: v1.0.0-lws.2
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
   name: lws-disaggregatedset-editor-role
 rules:
@@ -19778,7 +19778,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
-    app.kubernetes.io/version: v1.0.0-lws.1
+    app.kubernetes.io/version: v1.0.0-lws.2
     rbac.authorization.k8s.io/aggregate-to-view: "true"
   name: lws-disaggregatedset-viewer-role
 rules:
@@ -19811,7 +19811,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
-    app.kubernetes.io/version: v1.0.0-lws.1
+    app.kubernetes.io/version: v1.0.0-lws.2
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
   name: lws-leaderworkerset-admin-role
 rules:
@@ -19842,7 +19842,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
-    app.kubernetes.io/version: v1.0.0-lws.1
+    app.kubernetes.io/version: v1.0.0-lws.2
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
   name: lws-leaderworkerset-editor-role
 rules:
@@ -19879,7 +19879,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
-    app.kubernetes.io/version: v1.0.0-lws.1
+    app.kubernetes.io/version: v1.0.0-lws.2
     rbac.authorization.k8s.io/aggregate-to-view: "true"
   name: lws-leaderworkerset-viewer-role
 rules:
@@ -19910,7 +19910,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
-    app.kubernetes.io/version: v1.0.0-lws.1
+    app.kubernetes.io/version: v1.0.0-lws.2
   name: lws-manager-role
 rules:
 - apiGroups:
@@ -20157,7 +20157,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
-    app.kubernetes.io/version: v1.0.0-lws.1
+    app.kubernetes.io/version: v1.0.0-lws.2
   name: lws-metrics-reader
 rules:
 - nonResourceURLs:
@@ -20171,7 +20171,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
-    app.kubernetes.io/version: v1.0.0-lws.1
+    app.kubernetes.io/version: v1.0.0-lws.2
   name: lws-proxy-role
 rules:
 - apiGroups:
@@ -20193,7 +20193,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
-    app.kubernetes.io/version: v1.0.0-lws.1
+    app.kubernetes.io/version: v1.0.0-lws.2
   name: lws-certificates-rolebinding
   namespace: lws-system
 roleRef:
@@ -20211,7 +20211,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
-    app.kubernetes.io/version: v1.0.0-lws.1
+    app.kubernetes.io/version: v1.0.0-lws.2
   name: lws-leader-election-rolebinding
   namespace: lws-system
 roleRef:
@@ -20229,7 +20229,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
-    app.kubernetes.io/version: v1.0.0-lws.1
+    app.kubernetes.io/version: v1.0.0-lws.2
   name: lws-manager-rolebinding
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -20246,7 +20246,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
-    app.kubernetes.io/version: v1.0.0-lws.1
+    app.kubernetes.io/version: v1.0.0-lws.2
   name: lws-metrics-reader-rolebinding
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -20263,7 +20263,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
-    app.kubernetes.io/version: v1.0.0-lws.1
+    app.kubernetes.io/version: v1.0.0-lws.2
   name: lws-proxy-rolebinding
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -20288,7 +20288,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
-    app.kubernetes.io/version: v1.0.0-lws.1
+    app.kubernetes.io/version: v1.0.0-lws.2
   name: lws-manager-config
   namespace: lws-system
 ---
@@ -20298,7 +20298,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
-    app.kubernetes.io/version: v1.0.0-lws.1
+    app.kubernetes.io/version: v1.0.0-lws.2
   name: lws-webhook-server-cert
   namespace: lws-system
 ---
@@ -20308,7 +20308,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
-    app.kubernetes.io/version: v1.0.0-lws.1
+    app.kubernetes.io/version: v1.0.0-lws.2
     control-plane: controller-manager
   name: lws-controller-manager-metrics-service
   namespace: lws-system
@@ -20329,7 +20329,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
-    app.kubernetes.io/version: v1.0.0-lws.1
+    app.kubernetes.io/version: v1.0.0-lws.2
   name: lws-webhook-service
   namespace: lws-system
 spec:
@@ -20348,7 +20348,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
-    app.kubernetes.io/version: v1.0.0-lws.1
+    app.kubernetes.io/version: v1.0.0-lws.2
     control-plane: controller-manager
   name: lws-controller-manager
   namespace: lws-system
@@ -20393,7 +20393,7 @@ spec:
         - --zap-log-level=2
         command:
         - /manager
-        image: localhost/lws:v1.0.0-lws.1
+        image: localhost/lws:v1.0.0-lws.2
         imagePullPolicy: IfNotPresent
         livenessProbe:
           httpGet:
@@ -20456,7 +20456,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
-    app.kubernetes.io/version: v1.0.0-lws.1
+    app.kubernetes.io/version: v1.0.0-lws.2
   name: lws-controller-manager
   namespace: lws-system
 spec:
@@ -20474,7 +20474,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
-    app.kubernetes.io/version: v1.0.0-lws.1
+    app.kubernetes.io/version: v1.0.0-lws.2
   name: lws-mutating-webhook-configuration
 webhooks:
 - admissionReviewVersions:
@@ -20581,7 +20581,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
-    app.kubernetes.io/version: v1.0.0-lws.1
+    app.kubernetes.io/version: v1.0.0-lws.2
   name: lws-validating-webhook-configuration
 webhooks:
 - admissionReviewVersions:

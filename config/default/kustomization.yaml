@@ -13,7 +13,7 @@ labels:
     app.kubernetes.io/instance: lws
 # Selectors are immutable, so they must not contain the version.
 - pairs:
-    app.kubernetes.io/version: v1.0.0-lws.1
+    app.kubernetes.io/version: v1.0.0-lws.2
 
 transformers:
 - manager_user.yaml

@@ -15,4 +15,4 @@ generatorOptions:
 images:
 - name: controller
   newName: localhost/lws
-  newTag: v1.0.0-lws.1
+  newTag: v1.0.0-lws.2

@@ -7,7 +7,7 @@ use std::fs;
 use anyhow::{Context, Result};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::api::{Api, ListParams};
-use lws_e2e::fixtures::takeover::{PREVIOUS_RELEASE, preserved_state, restore};
+use lws_e2e::fixtures::takeover::{OLDEST_RELEASE, preserved_state, restore};
 use lws_e2e::{DsBuilder, Kind, LwsBuilder, TestContext, Verb, on_own_cluster_in};
 use serde_json::{Value, json};
 
@@ -105,8 +105,15 @@ fn assert_policies_are_kept(ctx: &TestContext) {
 }
 
 #[tokio::test]
-async fn upgrade_from_the_previous_release_restarts_no_pod() -> Result<()> {
-    let recorded = recorded_objects(PREVIOUS_RELEASE)?;
+async fn upgrade_from_each_release_restarts_no_pod() -> Result<()> {
+    for release in [OLDEST_RELEASE, "1.0.0-lws.1", "1.0.0-lws.2"] {
+        upgrade_from(release).await.context(release)?;
+    }
+    Ok(())
+}
+
+async fn upgrade_from(release: &str) -> Result<()> {
+    let recorded = recorded_objects(release)?;
     on_own_cluster_in(NAMESPACE, "release", async |ctx| {
         restore(ctx, &recorded).await?;
         let (before, since) = (preserved_state(ctx), ctx.history_position());

@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 use lws_api::names::label;
 use lws_e2e::fixtures::documents::read;
 use lws_e2e::fixtures::readme::block;
-use lws_e2e::fixtures::takeover::{NAMESPACE, PREVIOUS_RELEASE, preserved_state, restore};
+use lws_e2e::fixtures::takeover::{NAMESPACE, OLDEST_RELEASE, preserved_state, restore};
 use lws_e2e::fixtures::tutorial::blocks;
 use lws_e2e::{Kind, LwsBuilder, TestContext, on_own_cluster_in};
 use serde_json::{Value, json};
@@ -95,8 +95,8 @@ fn helm_upgrade() -> Result<String> {
 
 /// Checks that both upgrades pass and restart no pod, and that new pods are mutated afterwards.
 async fn upgrade_twice(cluster: &'static str, install: &str, upgrade: &str) -> Result<()> {
-    let recorded = read(&format!("e2e/golden/lws-{PREVIOUS_RELEASE}.jsonl"));
-    let prepare_old = PREPARE_OLD.replace("VERSION", PREVIOUS_RELEASE);
+    let recorded = read(&format!("e2e/golden/lws-{OLDEST_RELEASE}.jsonl"));
+    let prepare_old = PREPARE_OLD.replace("VERSION", OLDEST_RELEASE);
     on_own_cluster_in(NAMESPACE, cluster, async |ctx| {
         let scratch = tempfile::tempdir()?;
         let dir = scratch.path();
