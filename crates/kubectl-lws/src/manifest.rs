@@ -11,7 +11,8 @@ use lws_api::rolescaler::DisaggregatedSetRoleScaler;
 use lws_core::admission::set::spelling::simplify;
 use lws_core::model::json::str_at;
 use serde_json::Value;
-use serde_saphyr::Error;
+use serde_saphyr::granit_parser::ErrorKind;
+use serde_saphyr::{Error, ExternalMessageSource};
 
 use crate::cluster::Kind;
 
@@ -100,15 +101,24 @@ fn explain(error: Error) -> anyhow::Error {
     while let Error::WithSnippet { error, .. } | Error::AliasError { error, .. } = cause {
         cause = error;
     }
-    match cause {
+    let exceeds_limit = match cause {
         Error::Budget { .. }
         | Error::AliasReplayLimitExceeded { .. }
-        | Error::AliasReplayStackDepthExceeded { .. } => anyhow!(
-            "it has more than {MAX_DEPTH} levels of nesting, or more than {MAX_VALUES} keys and \
-             values after its aliases are expanded"
+        | Error::AliasReplayStackDepthExceeded { .. } => true,
+        // The scanner reads ahead in brackets, and so reaches its own limit first.
+        Error::ExternalMessage { source, .. } => matches!(
+            &**source,
+            ExternalMessageSource::Parser(it) if *it.kind() == ErrorKind::RecursionLimitExceeded
         ),
-        _ => error.into(),
+        _ => false,
+    };
+    if !exceeds_limit {
+        return error.into();
     }
+    anyhow!(
+        "it has more than {MAX_DEPTH} levels of nesting, or more than {MAX_VALUES} keys and values \
+         after its aliases are expanded"
+    )
 }
 
 /// Parses the content of one file, and flattens `List` objects.
@@ -280,8 +290,8 @@ metadata: {name: c, namespace: prod}
     fn states_the_limits_that_a_file_exceeds() {
         let level = |n: u32| format!("a{}: &a{0} [{}]\n", n + 1, format!("*a{n}, ").repeat(10));
         let aliases = format!("a0: &a0 x\n{}", String::from_iter((0..9).map(level)));
-        let nested = format!("a: {}{}", "[".repeat(100), "]".repeat(100));
-        for text in [aliases, nested] {
+        let nested = |depth| format!("a: {}{}", "[".repeat(depth), "]".repeat(depth));
+        for text in [aliases, nested(100), nested(1000)] {
             let error = parse(&text).unwrap_err().to_string();
             assert!(error.contains("64 levels of nesting"), "{error}");
         }
