@@ -111,9 +111,13 @@ impl RoleBounds {
         is_abandoned || self.retiring.with_leader_only_ready().ready == 0
     }
 
+    pub fn exceeds_max_surge(&self) -> bool {
+        self.total_replicas() > self.ceiling
+    }
+
     /// Checks whether the role exceeds `maxSurge` and its new pods are unschedulable.
     pub fn has_unschedulable_surge(&self) -> bool {
-        self.role.is_unschedulable && self.total_replicas() > self.ceiling
+        self.role.is_unschedulable && self.exceeds_max_surge()
     }
 }
 

@@ -143,13 +143,18 @@ pub(super) fn retire_to_floors(rollout: &SliceRollout, bounds: &Bounds) -> Optio
     Some((old, bounds.target_replicas()))
 }
 
-/// Scales the old revision down, but only if that shrinks a role that has unschedulable groups
-/// above `maxSurge`.
-// Test: `fallback_gives_up_no_group_that_the_limits_protect`.
+/// Scales the old revision down, but only if that shrinks a role above `maxSurge` whose groups are
+/// unschedulable, or occupy the capacity that another role needs.
+// Tests: `fallback_gives_up_no_group_that_the_limits_protect`,
+// `fallback_does_not_depend_on_which_role_got_the_last_nodes`.
 pub(super) fn retire_for_surge(rollout: &SliceRollout, bounds: &Bounds) -> Option<Proposal> {
+    let is_blocked = rollout.is_unschedulable() && rollout.is_at_standstill();
+    let is_cause = |row: &RoleBounds| {
+        row.has_unschedulable_surge()
+            || (is_blocked && row.exceeds_max_surge() && !row.role.is_in_other_pool)
+    };
     retire_to_floors(rollout, bounds).filter(|(old, _)| {
-        zip(&bounds.rows, old)
-            .any(|(row, count)| *count < row.retiring.replicas && row.has_unschedulable_surge())
+        zip(&bounds.rows, old).any(|(row, count)| *count < row.retiring.replicas && is_cause(row))
     })
 }
 

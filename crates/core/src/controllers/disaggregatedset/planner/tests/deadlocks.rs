@@ -122,6 +122,22 @@ fn fallback_takes_a_group_of_another_role_only_if_it_has_to() {
 }
 
 #[test]
+fn fallback_does_not_depend_on_which_role_got_the_last_nodes() {
+    // A second update needs a third group of the first role, and only one of two new groups fits.
+    for (ready_groups, unschedulable) in [([0, 1], 0), ([1, 0], 1)] {
+        let slice = SliceModel::desired([1, 3])
+            .surge_only(1)
+            .old(ready([1, 2]).baseline([1, 3]))
+            .old(ready([1, 1]).baseline([1, 3]))
+            .target(replicas([1, 1]).ready(ready_groups))
+            .unschedulable_role(unschedulable)
+            .at_standstill();
+        let expected = fallback().older([0, 0]).target([1, 1]);
+        assert_eq!(slice.next_step(), expected, "{slice:?}");
+    }
+}
+
+#[test]
 fn outage_retires_the_last_ready_group_for_an_unschedulable_group_above_max_surge() {
     // Neither revision has a ready group of both roles.
     let with_target = |target: [u64; 2]| {
