@@ -6,6 +6,7 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
+use encoding_rs_io::DecodeReaderBytesBuilder;
 use kube::Resource;
 use lws_api::rolescaler::DisaggregatedSetRoleScaler;
 use lws_core::admission::set::spelling::simplify;
@@ -86,8 +87,13 @@ fn text(file: &Path) -> Result<String> {
     } else {
         Box::new(File::open(file)?)
     };
+    // Like kubectl, follow a byte order mark. Windows PowerShell saves redirected output as UTF-16.
+    let decoded = DecodeReaderBytesBuilder::new()
+        .utf8_passthru(true)
+        .strip_bom(true)
+        .build(source);
     let (limit, mut bytes) = (MAX_MEBIBYTES << 20, Vec::new());
-    source.take(limit + 1).read_to_end(&mut bytes)?;
+    decoded.take(limit + 1).read_to_end(&mut bytes)?;
     ensure!(
         u64::try_from(bytes.len())? <= limit,
         "it is larger than {MAX_MEBIBYTES} MiB; split it"
@@ -139,6 +145,8 @@ pub fn parse(text: &str) -> Result<Vec<Manifest>> {
         budget.max_merge_keys = MAX_VALUES;
         budget.enforce_alias_anchor_ratio = false;
     }
+    // Files that were joined keep their byte order marks, which kubectl accepts after `---`.
+    let text = &text.replace("\n\u{feff}", "\n");
     let json: Result<Vec<Value>, _> = serde_json::Deserializer::from_str(text)
         .into_iter()
         .collect();
@@ -246,6 +254,24 @@ metadata: {name: c, namespace: prod}
         );
         let error = read(&[examples]).unwrap_err().to_string();
         assert!(error.starts_with("no LeaderWorkerSet"), "{error}");
+    }
+
+    #[test]
+    fn byte_order_marks_are_read_as_kubectl_reads_them() {
+        let set = "apiVersion: leaderworkerset.x-k8s.io/v1\r\nkind: LeaderWorkerSet\r\nspec: é\r\n";
+        let marked = format!("\u{feff}{set}");
+        let utf16 =
+            |bytes: fn(u16) -> [u8; 2]| Vec::from_iter(marked.encode_utf16().flat_map(bytes));
+        for bytes in [
+            utf16(u16::to_le_bytes),
+            utf16(u16::to_be_bytes),
+            marked.clone().into_bytes(),
+            format!("\u{feff}kind: Service\n---\n{marked}").into_bytes(),
+        ] {
+            let file = tempfile::NamedTempFile::new().unwrap();
+            fs::write(&file, bytes).unwrap();
+            assert_eq!(read(&[file.path().into()]).unwrap(), parse(set).unwrap());
+        }
     }
 
     #[test]
