@@ -26,6 +26,7 @@ use std::time::Duration;
 pub use self::pool::{Pool, competing_peers};
 pub use self::precedence::{CapacityDemand, NonServingGroup, cannot_serve};
 pub use self::shortage::{Lack, Shortage, Shortages, UnscheduledRole};
+pub(crate) use self::stable::required_roles;
 pub use self::stable::{
     StableRevision, follows_failure_of, has_served, has_unusable_role, is_stalled,
     old_group_lacks_capacity_at, protects_old_groups,

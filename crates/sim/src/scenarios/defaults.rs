@@ -4,7 +4,9 @@
 use lws_api::names::ds_label;
 
 use super::experiment::Incident::*;
-use super::experiment::{Experiment, FOREVER, Incident, LOAD_SECONDS, Outcome, UNSCHEDULABLE};
+use super::experiment::{
+    Experiment, FOREVER, Incident, LOAD_SECONDS, Outcome, PROGRESS_DEADLINE, UNSCHEDULABLE,
+};
 use super::prelude::{
     CRASHING, Case, Change, Kind, MISTYPED, Scenario, World, at_most, commits, ensure, equal,
     is_serving, is_terminating, json, label, objects, str_at,
@@ -77,6 +79,18 @@ fn last_serving_group() -> Vec<Scenario> {
         keeps_serving("scale_down_while_the_first_group_reloads", |seed| {
             let replicas: &[i64] = if seed % 4 < 2 { &[2] } else { &[2, 1] };
             plain(seed, replicas, 0, &[(10, CrashOn(0)), (30, Scale(1))])
+        }),
+        keeps_serving("scale_down_during_a_surge_eviction", |seed| {
+            let replicas: &[i64] = if seed % 4 < 2 { &[2] } else { &[2, 1] };
+            let events = [(10, Drain(2, None)), (10, CrashOn(0)), (30, Scale(1))];
+            recommended(plain(seed, replicas, 4, &events))
+        }),
+        keeps_serving("scale_down_during_a_rollout_of_roles", |seed| {
+            let image = ["v2", UNSCHEDULABLE][seed as usize / 2 % 2];
+            let delay = [10, LOAD_SECONDS, 2 * PROGRESS_DEADLINE][seed as usize / 4 % 3];
+            let delay = if image == "v2" { 10 } else { delay };
+            let events = [(10, Rollout(image)), (delay, CrashOn(0)), (30, Scale(1))];
+            recommended(plain(seed, &[2, 1], 4, &events))
         }),
         keeps_serving("slices_of_one_group_per_role", |seed| Experiment {
             slices: 2 + seed as i64 / 2 % 2,
@@ -155,6 +169,28 @@ fn groups_that_serve_nothing() -> Vec<Scenario> {
                 ..crashes_at_every_start(seed, &[1, 1])
             }
         }),
+        scenario(
+            "waiting_update_gets_the_nodes_of_a_revision_that_begins_to_crash",
+            |seed| {
+                let replicas: &[i64] = if seed % 4 < 2 { &[1] } else { &[1, 1] };
+                let events = [
+                    (10, Rollout("v2")),
+                    (100 + 17 * seed, Image("v1", Some(ImageFault::Crashes))),
+                    (0, CrashOn(0)),
+                ];
+                let mut experiment = recommended(plain(seed, replicas, 0, &events));
+                experiment.has_quota = seed % 8 >= 4;
+                // The old group fails two starts, and then each role loads in turn. Two roles can
+                // first split the free capacity until their scheduling deadline.
+                let loads = (2 + replicas.len() as u64) * LOAD_SECONDS;
+                let split = (replicas.len() as u64 - 1) * experiment.scheduling_deadline().unwrap();
+                experiment.with_policies().check(move |world: &World| {
+                    let down = Outcome::of(world, &experiment).down_seconds;
+                    at_most("seconds down", down, loads + split)?;
+                    last_image_serves(world, &experiment)
+                })
+            },
+        ),
         scenario("old_revision_is_tried_again_if_the_fix_fails_too", |seed| {
             let replicas: &[i64] = if seed % 4 < 2 { &[1] } else { &[1, 1] };
             let mut experiment = crashes_at_every_start(seed, replicas);

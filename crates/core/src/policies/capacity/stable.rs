@@ -244,7 +244,16 @@ pub fn old_group_lacks_capacity_at(lws: &Lws, cache: &Cache) -> Option<Timestamp
             set.key() != lws.key()
                 || (protects_old_groups(set) && count(placed) < unsigned(set.spec.replicas()))
         };
-        if (set.exceeds_quota() && lacks_quota())
+        // A crashing old revision that has given up its groups needs their capacity for another try.
+        // Test: `old_group_fails_two_starts_during_a_hang_on_a_full_pool`.
+        let has_yielded = set.status.ever_available_revisions.iter().any(|key| {
+            let mut leaders = cache.leaders_of(set.key());
+            set.is_crashing(key)
+                && !was_applied_after_failure(applied, set.failing_since(key))
+                && !leaders.any(|it| it.meta.label(label::REVISION) == key)
+        });
+        if has_yielded
+            || (set.exceeds_quota() && lacks_quota())
             || cache.unschedulable_groups(set).any(|it| is_old(it))
         {
             return Some(Timestamp::MIN);
@@ -324,7 +333,7 @@ pub fn has_served(lws: &Lws, key: &str, cache: &Cache) -> bool {
 
 /// Lists the roles that `child` needs in order to serve: the LeaderWorkerSets with its slice and
 /// revision. Omits roles that are meant to have no replicas.
-pub(super) fn required_roles<'a>(
+pub(crate) fn required_roles<'a>(
     child: &'a Lws,
     cache: &'a Cache,
 ) -> impl Iterator<Item = &'a Lws> {

@@ -79,10 +79,11 @@ impl SurgeInput<'_, '_> {
         }
     }
 
-    /// Returns the replicas that the replacements need.
+    /// Returns the replicas that the replacements and the last serving group need.
     fn needed(&self, replacements: &Replacements) -> u32 {
         let (snapshot, current) = (self.context.snapshot, self.current);
-        let needed = ordinal_replicas(&snapshot.surge_evictions, replacements);
+        let needed = ordinal_replicas(&snapshot.surge_evictions, replacements)
+            .max(snapshot.last_group.replicas_with_replacements());
         // If the pod cache lacks some leaders, remove no surge group. An uncached one may be the
         // only group that serves.
         // Test: `ordinal_surge_group_stays_while_the_pod_cache_lacks_it`.

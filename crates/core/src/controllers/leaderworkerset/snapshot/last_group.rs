@@ -12,7 +12,7 @@ use crate::cache::Cache;
 use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::model::numbers::unsigned;
 use crate::model::{Group, GroupView, Lws, Placement, Pod};
-use crate::policies::capacity::{CapacityDemand, Shortages};
+use crate::policies::capacity::{CapacityDemand, Shortages, required_roles};
 use crate::policies::disruption::surge_evictions::eviction_surge_of;
 
 /// The facts that decide whether the last serving group stays. Empty if no group serves.
@@ -23,6 +23,8 @@ pub struct LastGroup {
     blocked_revision: Option<String>,
     /// The lowest index of a ready Ordinal group, if a scale-down would remove every ready group.
     removed_index: Option<u32>,
+    /// Whether the set runs surge groups that replace evicted groups.
+    has_replacements: bool,
 }
 
 impl LastGroup {
@@ -44,7 +46,16 @@ impl LastGroup {
             is_serving: true,
             blocked_revision: is_blocked.then(|| revision.to_owned()),
             removed_index: removed_index(lws, &own, cache),
+            has_replacements: eviction_surge_of(lws, cache) > 0,
         }
+    }
+
+    /// Returns the replicas that keep the last serving group of a set that is replacing evicted
+    /// groups. The rollout limits do not apply to the indexes above `spec.replicas` of such a set.
+    // Test: `scale_down_during_a_surge_eviction`.
+    pub(crate) fn replicas_with_replacements(&self) -> u32 {
+        let index = self.removed_index.filter(|_| self.has_replacements);
+        index.map_or(0, |index| index.saturating_add(1))
     }
 
     /// Returns `limits`, changed so that one group keeps serving if it must. `revision` is the one
@@ -59,7 +70,7 @@ impl LastGroup {
             limits.min_serving = 1;
         }
         // The group stays like the surge group of a rollout, until a desired group is ready.
-        if let Some(index) = self.removed_index {
+        if let Some(index) = self.removed_index.filter(|_| !self.has_replacements) {
             let surge = index
                 .saturating_add(1)
                 .saturating_sub(limits.desired_replicas);
@@ -115,15 +126,9 @@ fn is_blocked(
 
 fn removed_index(lws: &Lws, leaders: &[&Arc<Pod>], cache: &Cache) -> Option<u32> {
     let (desired, running) = (lws.spec.replicas(), cache.stateful_set(lws.key())?.replicas);
-    // The replacements of evicted groups, and the rollout of a DisaggregatedSet, decide by
-    // themselves which groups stay.
-    let revision = lws.meta.label(ds_label::REVISION);
     if lws.spec.group_identity() == GroupIdentity::Hash
         || !(1..running).contains(&desired)
-        || eviction_surge_of(lws, cache) > 0
-        || cache
-            .peers_of(lws)
-            .any(|it| it.meta.label(ds_label::REVISION) != revision)
+        || !is_needed_to_serve(lws, cache)
     {
         return None;
     }
@@ -134,4 +139,19 @@ fn removed_index(lws: &Lws, leaders: &[&Arc<Pod>], cache: &Cache) -> Option<u32>
     (unsigned(desired)..unsigned(running))
         .contains(&lowest)
         .then_some(lowest)
+}
+
+/// Returns whether the model needs the groups of `lws`. While a DisaggregatedSet has several
+/// revisions, it needs them only if their revision alone serves.
+// Test: `scale_down_during_a_rollout_of_roles`.
+fn is_needed_to_serve(lws: &Lws, cache: &Cache) -> bool {
+    let revision = lws.meta.label(ds_label::REVISION);
+    let serves = |set: &Lws| {
+        set.full_size() > 0 && required_roles(set, cache).all(|it| it.status.ready_replicas > 0)
+    };
+    let mut others = cache
+        .peers_of(lws)
+        .filter(|it| it.meta.label(ds_label::REVISION) != revision)
+        .peekable();
+    others.peek().is_none() || (serves(lws) && !others.any(serves))
 }
