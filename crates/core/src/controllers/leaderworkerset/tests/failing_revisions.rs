@@ -292,13 +292,15 @@ fn loading_group_of_a_crashing_revision_yields_only_while_nothing_serves() {
 #[test]
 fn old_group_that_goes_down_during_a_rollout_keeps_its_revision() {
     let failing = |revision, since| set(json!([entry(revision, "CrashLoop", since)]));
+    let without_image = set(json!([entry("old", "ImagePullError", 1)]));
     let no_policy = set(json!([])).spec(json!({"capacityPolicy": null}));
     for (case, set, group, expected) in [
         ("restarts", set(json!([])), "old:loading@1", true),
         ("no capacityPolicy", no_policy, "old:loading@1", false),
         ("was down before", set(json!([])), "old:loading@-1", false),
         ("its fix fails", failing("new", 5), "old:loading@-1", true),
-        ("fails later", failing("old", 1), "old:loading@9", true),
+        ("loses its image", without_image, "old:loading@9", true),
+        ("crashes later", failing("old", 1), "old:loading@9", false),
         ("failed before", failing("old", -1), "old:loading@9", false),
         ("never available", set(json!([])), "other:loading@1", false),
         (
