@@ -20592,6 +20592,10 @@ webhooks:
       namespace: lws-system
       path: /validate-leaderworkerset-x-k8s-io-v1-leaderworkerset
   failurePolicy: Fail
+  matchConditions:
+  - expression: request.operation != 'DELETE' || (request.options.?propagationPolicy.orValue('')
+      == 'Foreground' && 'leaderworkerset.sigs.k8s.io/retain-claims' in oldObject.metadata.?finalizers.orValue([]))
+    name: not-a-safe-deletion
   name: vleaderworkerset.kb.io
   rules:
   - apiGroups:
@@ -20601,6 +20605,7 @@ webhooks:
     operations:
     - CREATE
     - UPDATE
+    - DELETE
     resources:
     - leaderworkersets
     scope: '*'
@@ -20613,6 +20618,10 @@ webhooks:
       namespace: lws-system
       path: /validate-disaggregatedset-x-k8s-io-v1-disaggregatedset
   failurePolicy: Fail
+  matchConditions:
+  - expression: request.operation != 'DELETE' || (request.options.?propagationPolicy.orValue('')
+      == 'Foreground' && 'leaderworkerset.sigs.k8s.io/retain-claims' in oldObject.metadata.?finalizers.orValue([]))
+    name: not-a-safe-deletion
   name: vdisaggregatedset.kb.io
   rules:
   - apiGroups:
@@ -20622,6 +20631,7 @@ webhooks:
     operations:
     - CREATE
     - UPDATE
+    - DELETE
     resources:
     - disaggregatedsets
     scope: '*'

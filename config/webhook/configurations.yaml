@@ -72,6 +72,8 @@ kind: ValidatingWebhookConfiguration
 metadata:
   name: validating-webhook-configuration
 webhooks:
+# This webhook and the next also deny a deletion that would delete claims against their policy.
+# No other deletion depends on the manager.
 - name: vleaderworkerset.kb.io
   admissionReviewVersions: [v1]
   clientConfig:
@@ -80,8 +82,14 @@ webhooks:
       namespace: system
       path: /validate-leaderworkerset-x-k8s-io-v1-leaderworkerset
   failurePolicy: Fail
+  matchConditions:
+  - name: not-a-safe-deletion
+    expression: >-
+      request.operation != 'DELETE' ||
+      (request.options.?propagationPolicy.orValue('') == 'Foreground' &&
+      'leaderworkerset.sigs.k8s.io/retain-claims' in oldObject.metadata.?finalizers.orValue([]))
   rules:
-  - {apiGroups: [leaderworkerset.x-k8s.io], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [leaderworkersets], scope: '*'}
+  - {apiGroups: [leaderworkerset.x-k8s.io], apiVersions: [v1], operations: [CREATE, UPDATE, DELETE], resources: [leaderworkersets], scope: '*'}
   sideEffects: None
 - name: vdisaggregatedset.kb.io
   admissionReviewVersions: [v1]
@@ -91,8 +99,14 @@ webhooks:
       namespace: system
       path: /validate-disaggregatedset-x-k8s-io-v1-disaggregatedset
   failurePolicy: Fail
+  matchConditions:
+  - name: not-a-safe-deletion
+    expression: >-
+      request.operation != 'DELETE' ||
+      (request.options.?propagationPolicy.orValue('') == 'Foreground' &&
+      'leaderworkerset.sigs.k8s.io/retain-claims' in oldObject.metadata.?finalizers.orValue([]))
   rules:
-  - {apiGroups: [disaggregatedset.x-k8s.io], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [disaggregatedsets], scope: '*'}
+  - {apiGroups: [disaggregatedset.x-k8s.io], apiVersions: [v1], operations: [CREATE, UPDATE, DELETE], resources: [disaggregatedsets], scope: '*'}
   sideEffects: None
 # Denies changes to pod templates that would replace groups outside the rollout limits, and changes
 # to the replicas of a set's StatefulSets and Deployment. It fails closed, because no pod of a group

@@ -187,14 +187,6 @@ impl Webhook {
         let (manager_user, metrics) = (context.manager_user.as_str(), &context.metrics);
         let capabilities = *context.capabilities.borrow();
         let mut response = AdmissionResponse::from(request);
-        let old = match request.operation {
-            Operation::Create => None,
-            Operation::Update => Some(old),
-            Operation::Delete | Operation::Connect => return Ok(response),
-        };
-        if !object.is_object() {
-            return Err(bad_request("the request has no object"));
-        }
         let deny = |response: AdmissionResponse, path: &str, message: String| {
             metrics.record_denial(self.kind(), top_level_field(path));
             let mut response = response.deny("");
@@ -202,6 +194,21 @@ impl Webhook {
             response.result = *failure(403, "Forbidden", &message);
             response
         };
+        let old = match request.operation {
+            Operation::Create => None,
+            Operation::Update => Some(old),
+            Operation::Delete => {
+                let options = request.options.as_ref().map_or(&Value::Null, |it| &it.0);
+                return Ok(match set::validate_deletion(old, options) {
+                    Ok(()) => response,
+                    Err(denial) => deny(response, "metadata", denial.to_owned()),
+                });
+            }
+            Operation::Connect => return Ok(response),
+        };
+        if !object.is_object() {
+            return Err(bad_request("the request has no object"));
+        }
         let user = request.user_info.username.as_deref().unwrap_or_default();
         let field_manager = requester::field_manager(named_manager(request), user, manager_user);
         let update = old.map(|old| ObjectUpdate {

@@ -90,6 +90,8 @@ metadata:
     cert-manager.io/inject-ca-from: {{ .Release.Namespace }}/lws-serving-cert
   {{- end }}
 webhooks:
+# This webhook and the next also deny a deletion that would delete claims against their policy.
+# No other deletion depends on the manager.
 - name: vleaderworkerset.kb.io
   admissionReviewVersions: [v1]
   clientConfig:
@@ -98,8 +100,14 @@ webhooks:
       namespace: {{ .Release.Namespace }}
       path: /validate-leaderworkerset-x-k8s-io-v1-leaderworkerset
   failurePolicy: Fail
+  matchConditions:
+  - name: not-a-safe-deletion
+    expression: >-
+      request.operation != 'DELETE' ||
+      (request.options.?propagationPolicy.orValue('') == 'Foreground' &&
+      'leaderworkerset.sigs.k8s.io/retain-claims' in oldObject.metadata.?finalizers.orValue([]))
   rules:
-  - {apiGroups: [leaderworkerset.x-k8s.io], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [leaderworkersets], scope: '*'}
+  - {apiGroups: [leaderworkerset.x-k8s.io], apiVersions: [v1], operations: [CREATE, UPDATE, DELETE], resources: [leaderworkersets], scope: '*'}
   sideEffects: None
   timeoutSeconds: {{ include "lws.webhookTimeout" . }}
   {{- include "lws.namespaceSelector" . }}
@@ -111,8 +119,14 @@ webhooks:
       namespace: {{ .Release.Namespace }}
       path: /validate-disaggregatedset-x-k8s-io-v1-disaggregatedset
   failurePolicy: Fail
+  matchConditions:
+  - name: not-a-safe-deletion
+    expression: >-
+      request.operation != 'DELETE' ||
+      (request.options.?propagationPolicy.orValue('') == 'Foreground' &&
+      'leaderworkerset.sigs.k8s.io/retain-claims' in oldObject.metadata.?finalizers.orValue([]))
   rules:
-  - {apiGroups: [disaggregatedset.x-k8s.io], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [disaggregatedsets], scope: '*'}
+  - {apiGroups: [disaggregatedset.x-k8s.io], apiVersions: [v1], operations: [CREATE, UPDATE, DELETE], resources: [disaggregatedsets], scope: '*'}
   sideEffects: None
   timeoutSeconds: {{ include "lws.webhookTimeout" . }}
   {{- include "lws.namespaceSelector" . }}

@@ -21,6 +21,7 @@ mod write_back;
 use json_patch::PatchOperation;
 use serde_json::Value;
 
+pub use self::claim_finalizer::validate_deletion;
 use super::object::is_terminating;
 use super::requester;
 use super::workload::template_edit::ObjectUpdate;

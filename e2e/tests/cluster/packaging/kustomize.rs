@@ -365,14 +365,14 @@ fn webhooks_point_to_the_service() {
             "vleaderworkerset.kb.io",
             "/validate-leaderworkerset-x-k8s-io-v1-leaderworkerset",
             "leaderworkerset.x-k8s.io/leaderworkersets",
-            json!(["CREATE", "UPDATE"]),
+            json!(["CREATE", "UPDATE", "DELETE"]),
         ),
         (
             "Validating",
             "vdisaggregatedset.kb.io",
             "/validate-disaggregatedset-x-k8s-io-v1-disaggregatedset",
             "disaggregatedset.x-k8s.io/disaggregatedsets",
-            json!(["CREATE", "UPDATE"]),
+            json!(["CREATE", "UPDATE", "DELETE"]),
         ),
     ];
     let expected_count = table.len();

@@ -2,7 +2,8 @@
 //!
 //! The set owns the claims until the controller has removed its owner references. If the set were
 //! deleted before that, the garbage collector would delete them. So this adds a finalizer, which
-//! the controller removes afterwards.
+//! the controller removes afterwards. Foreground deletion deletes dependents regardless of
+//! finalizers, so it is denied until then.
 
 use lws_api::disaggregatedset::MAX_ROLES;
 use lws_api::names::CLAIMS_FINALIZER;
@@ -28,6 +29,22 @@ pub(super) fn add(set: &mut Value, old: &Value) {
     }
 }
 
+/// Validates the deletion of `set` with these `DeleteOptions`.
+///
+/// # Errors
+/// Fails with a message for the user if the deletion would delete claims that must be retained.
+pub fn validate_deletion(set: &Value, options: &Value) -> Result<(), &'static str> {
+    if raw(options, "/propagationPolicy") == "Foreground"
+        && list_at(set, "/metadata/finalizers").contains(&json!(CLAIMS_FINALIZER))
+    {
+        return Err(
+            "whenDeleted has changed to Retain, but the set still owns PersistentVolumeClaims, which \
+             foreground deletion would delete; try again in a moment, or use --cascade=background",
+        );
+    }
+    Ok(())
+}
+
 /// Compares two versions of a LeaderWorkerSet or of a role.
 fn stops_deleting(new: &Value, old: &Value) -> bool {
     let path = "/spec/leaderWorkerTemplate/persistentVolumeClaimRetentionPolicy/whenDeleted";
@@ -37,6 +54,20 @@ fn stops_deleting(new: &Value, old: &Value) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_foreground_deletion_waits_for_the_finalizer() {
+        for (finalizer, policy, is_allowed) in [
+            (CLAIMS_FINALIZER, Some("Foreground"), false),
+            (CLAIMS_FINALIZER, Some("Background"), true),
+            (CLAIMS_FINALIZER, None, true),
+            ("example.com/other", Some("Foreground"), true),
+        ] {
+            let set = json!({"metadata": {"finalizers": [finalizer]}});
+            let result = validate_deletion(&set, &json!({"propagationPolicy": policy}));
+            assert_eq!(result.is_ok(), is_allowed, "{finalizer} {policy:?}");
+        }
+    }
 
     #[test]
     fn only_a_change_from_delete_to_retain_adds_the_finalizer_once() {

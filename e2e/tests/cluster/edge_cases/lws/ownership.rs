@@ -128,6 +128,42 @@ async fn claims_follow_the_retention_policy_of_the_set() -> Result<()> {
 }
 
 #[tokio::test]
+async fn foreground_deletion_right_after_a_change_to_retain_keeps_the_claims() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        // Setting `nodeName` bypasses the scheduler, which would wait for the claims to be bound.
+        let node = format!("{}-node", ctx.namespace());
+        ctx.add_node(&node, json!({"type": "kwok"})).await?;
+        let claim = json!({"metadata": {"name": "data"}, "spec": {
+            "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}},
+        }});
+        let pod = json!({"spec": {"nodeName": node, "tolerations": [{"operator": "Exists"}]}});
+        let policy = |rule| json!({"persistentVolumeClaimRetentionPolicy": {"whenDeleted": rule}});
+        let lws = LwsBuilder::new("demo", 3, 2)
+            .pod(pod)
+            .group(json!({"volumeClaimTemplates": [claim]}))
+            .group(policy("Delete"));
+        ctx.create_and_wait(lws).await?;
+        owned_claims(ctx, 6).await?;
+
+        let retain = json!({"spec": {"leaderWorkerTemplate": policy("Retain")}});
+        ctx.patch(Kind::Lws, "demo", retain).await?;
+        wait_for("the deletion is allowed", async || {
+            match ctx.delete_foreground(Kind::Lws, "demo").await {
+                Err(error) if format!("{error:#}").contains("changed to Retain") => Ok(false),
+                result => result.map(|()| true),
+            }
+        })
+        .await?;
+        ctx.wait_for_deletion("demo").await?;
+        let mut claims = list(ctx, "pvc").await?;
+        claims.retain(|claim| claim["metadata"]["deletionTimestamp"].is_null());
+        assert_eq!(claims.len(), 6);
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
 async fn finished_rollout_deletes_the_old_claims_of_a_role_whose_rules_are_both_delete()
 -> Result<()> {
     on_shared_cluster(async |ctx| {
