@@ -393,7 +393,7 @@ async fn rejected_template_scales_down_no_role() -> Result<()> {
 }
 
 #[tokio::test]
-async fn dropped_template_field_is_reported_by_an_event_and_by_doctor() -> Result<()> {
+async fn dropped_template_field_is_reported_by_preview_by_an_event_and_by_doctor() -> Result<()> {
     const FIELD: &str = "spec.containers[0].lifecycle.stopSignal";
     on_shared_cluster(async |ctx| {
         // Apart from the signal, these are values that the API server omits or reformats.
@@ -408,7 +408,11 @@ async fn dropped_template_field_is_reported_by_an_event_and_by_doctor() -> Resul
         ctx.create_and_wait(lws.clone()).await?;
         ctx.create_ds_and_wait(ds.clone()).await?;
 
-        ctx.replace_spec(lws.pod(pod.clone())).await?;
+        let lws = lws.pod(pod.clone());
+        let preview = ctx
+            .plugin_with(&["preview", "-f", "-"], &lws.json().to_string())
+            .await?;
+        ctx.replace_spec(lws).await?;
         let role = json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": pod}}});
         ctx.replace_ds_spec(ds.role("decode", role)).await?;
         ctx.wait_for("both sets are rolled out", |state| {
@@ -433,6 +437,8 @@ async fn dropped_template_field_is_reported_by_an_event_and_by_doctor() -> Resul
         })
         .await?;
 
+        let warning = format!("the cluster drops the field {FIELD}");
+        assert_eq!(preview.mentions(&warning), is_dropped);
         let report = ctx.plugin(&["doctor"]).await?.stdout;
         for set in ["demo", "roles, role decode"] {
             let finding = format!("{}/{set}: the cluster drops {FIELD}", ctx.namespace());
