@@ -9,7 +9,7 @@ use anyhow::{Result, ensure};
 use kube::error::Error;
 use lws_api::names::ds_label;
 use lws_e2e::{
-    DsBuilder, Kind, LwsBuilder, NamespaceState, TestContext, on_shared_cluster,
+    DsBuilder, Kind, LwsBuilder, NamespaceState, Object, TestContext, on_shared_cluster,
     unrelated_workload, wait_for,
 };
 use serde_json::{Value, json};
@@ -204,6 +204,7 @@ async fn finished_rollout_deletes_the_old_claims_of_a_role_whose_rules_are_both_
         };
         ctx.create_ds_and_wait(ds.clone()).await?;
         let first = claims("deletes", 2).await?;
+        let first_kept = claims("keeps", 2).await?;
 
         // A rollback deletes the claims of the revision that never became ready.
         ctx.replace_ds_spec(ds.clone().manual_readiness()).await?;
@@ -213,14 +214,18 @@ async fn finished_rollout_deletes_the_old_claims_of_a_role_whose_rules_are_both_
         assert_eq!(claims("deletes", 2).await?, first);
 
         ctx.replace_ds_spec(ds.image("nginx:1.28")).await?;
-        claims("keeps", 6).await?;
         ctx.wait_for("the rollout has finished", |state| {
-            state.is_ds_available("pd") && state.children("pd").len() == 2
+            let is_new = |pod: &Object| pod.at("/spec/containers/0/image") == "nginx:1.28";
+            state.is_ds_available("pd")
+                && state.children("pd").len() == 2
+                && state.all(Kind::Pod).all(is_new)
         })
         .await?;
         let second = claims("deletes", 2).await?;
         assert!(second.iter().all(|uid| !first.contains(uid)));
-        claims("keeps", 6).await?;
+        // The other role keeps those of the replaced revision, but not of the one before.
+        let kept = claims("keeps", 4).await?;
+        assert!(first_kept.iter().all(|uid| kept.contains(uid)));
         ctx.wait_for_event("Normal", "ClaimDeleted", "a finished rollout")
             .await
     })
