@@ -2,7 +2,7 @@
 #
 #   docker build --tag IMAGE .
 #
-# Docker needs buildx. The first build takes about 25 CPU minutes. Only linux/amd64 is tested, with
+# Docker needs buildx. The first build takes 25 to 40 CPU minutes. Only linux/amd64 is tested, with
 # local stand-ins for the two base images. See docs/getting-started/install.md.
 FROM docker.io/library/rust:1.100-slim-bookworm AS build
 ARG LWS_GIT_COMMIT

@@ -60,7 +60,7 @@ pub fn run(arguments: &Arguments) -> Result<()> {
 
     let scratch = tempfile::tempdir().context("failed to create a temporary directory")?;
     println!(
-        "Building the image. The first build takes about 25 CPU minutes, and the compiler prints \
+        "Building the image. The first build takes 25 to 40 CPU minutes, and the compiler prints \
          nothing while it optimizes the binary."
     );
     let image = Image::build(engine, reference, architecture, scratch.path())?;
