@@ -91,7 +91,7 @@ metadata:
   {{- end }}
 webhooks:
 # This webhook and the next also deny a deletion that would delete claims against their policy.
-# No other deletion depends on the manager.
+# They receive no other DELETE request.
 - name: vleaderworkerset.kb.io
   admissionReviewVersions: [v1]
   clientConfig:
