@@ -7,7 +7,8 @@ use lws_api::template::PodTemplate;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::set::{STARTUP_SECONDS, Set, Subject, Unit, annotation_of};
+use super::object::annotation_of;
+use super::set::{STARTUP_SECONDS, Set, Subject, Unit};
 use lws_core::admission::set::lws::startup_probe_seconds;
 use lws_core::admission::set::mutate;
 use lws_core::model::Kind;

@@ -7,7 +7,8 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::cluster::Cluster;
-use super::set::{Set, namespace_of};
+use super::object::namespace_of;
+use super::set::Set;
 
 /// The PodDisruptionBudgets of a set's namespace.
 pub(crate) struct Budgets(Vec<Budget>);

@@ -10,9 +10,10 @@ use serde_json::{Value, json};
 
 use super::cluster::{ClusterIndex, NodeUsage, TERMINATING};
 use super::needs::{GroupNeeds, PodNeeds};
+use super::object::{label_of, namespace_of, node_of};
 use super::quota;
 use super::resources::{ResourceAmounts, requests_of};
-use super::set::{Set, label_of, namespace_of, node_of};
+use super::set::Set;
 use super::verdict::{Capacity, MissingCapacity, UnknownReason};
 use lws_core::model::json::raw;
 use lws_core::model::numbers::count;

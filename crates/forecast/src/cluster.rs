@@ -7,8 +7,9 @@ use lws_api::names::{ds_label, label};
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::object::{is_terminating, label_of, name_of, namespace_of, node_of};
 use super::resources::{HOST_PORT, ONE, ResourceAmounts, amounts, devices_of, requests_of};
-use super::set::{Manager, Subject, is_terminating, label_of, name_of, namespace_of, node_of};
+use super::set::{Manager, Subject};
 use lws_core::model::json::{list_at, raw, str_at};
 use lws_core::model::wire::WireNode;
 use lws_core::model::{Node, PodSelector};

@@ -12,7 +12,8 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::cluster::Cluster;
-use super::set::{Set, annotation_of, is_terminating, label_of, name_of, namespace_of, node_of};
+use super::object::{annotation_of, is_terminating, label_of, name_of, namespace_of, node_of};
+use super::set::Set;
 
 /// Lists the pods that need a node during a drain of the `drained` nodes: the evicted pods that a
 /// controller recreates, the pending pods, and the workers that a group has yet to create.

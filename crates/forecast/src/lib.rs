@@ -25,6 +25,7 @@ mod competitors;
 mod max_unavailable;
 mod needs;
 mod note;
+mod object;
 mod outcome;
 mod patch;
 mod quota;
@@ -124,7 +125,11 @@ fn predict<'a>(
     drained: &BTreeSet<&str>,
 ) -> Result<Prediction<'a>, NoForecast> {
     let pods = snapshot.pods_of(subject);
-    if !drained.is_empty() && !pods.iter().any(|pod| drained.contains(set::node_of(pod))) {
+    if !drained.is_empty()
+        && !pods
+            .iter()
+            .any(|pod| drained.contains(object::node_of(pod)))
+    {
         return Err(NoForecast::NotOnDrainedNodes);
     }
     let controller = snapshot.cluster.controller;

@@ -9,8 +9,9 @@ use lws_api::template::PodTemplate;
 use serde_json::{Value, json};
 
 use super::cluster::{ANTI_AFFINITY, ClusterIndex, NodeUsage, TERMINATING};
+use super::object::{annotation_of, label_of, namespace_of, node_of};
 use super::resources::{ResourceAmounts, devices_of, requests_of};
-use super::set::{Set, Unit, annotation_of, label_of, namespace_of, node_of};
+use super::set::{Set, Unit};
 use super::verdict::{MissingCapacity, UnknownReason};
 use lws_core::model::json::{CONTAINER_LISTS, list_at, list_at_mut, raw, str_at};
 use lws_core::model::{MAX_CONSTRAINT_BYTES, NodeFilter};

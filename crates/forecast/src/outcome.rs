@@ -15,8 +15,9 @@ use super::budgets::Budgets;
 use super::capacity::{Capacities, CapacityWithoutNodes, Reserved};
 use super::cluster::ClusterIndex;
 use super::competitors;
+use super::object::node_of;
 use super::requests::planned_stop_seconds;
-use super::set::{Group, Manager, Set, Unit, node_of};
+use super::set::{Group, Manager, Set, Unit};
 use lws_core::controllers::disaggregatedset::planner::{
     Outage, ReplicaCounts, RoleState, SliceRollout,
 };

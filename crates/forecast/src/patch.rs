@@ -9,9 +9,10 @@ use std::iter::once;
 use lws_api::names::annotation::OVERRIDES;
 use serde_json::{Value, json};
 
+use super::object::{annotation_of, name_of};
 use super::remedy::Remedy;
 use super::requests::add;
-use super::set::{Manager, annotation_of, name_of};
+use super::set::Manager;
 use lws_core::model::json::{list_at, raw, str_at};
 
 /// The fields of the advice that a DisaggregatedSet has in its own spec, and not in its roles.

@@ -4,8 +4,8 @@ use serde_json::Value;
 
 use super::cluster::Cluster;
 use super::needs::GroupNeeds;
+use super::object::{name_of, namespace_of};
 use super::resources::{ONE, ResourceAmounts, amounts};
-use super::set::{name_of, namespace_of};
 use super::verdict::{Capacity, MissingCapacity, UnknownReason};
 use lws_core::model::json::raw;
 

@@ -1,38 +1,33 @@
 //! Converts a LeaderWorkerSet or a DisaggregatedSet, with its pods, to a list of units. A unit is a
 //! role or a sub-role. A LeaderWorkerSet is a single unit.
 
+mod group;
+mod unit;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::zip;
 
-use jiff::Timestamp;
 use lws_api::disaggregatedset::{DisaggregatedSet, PlacementType};
-use lws_api::leaderworkerset::{LeaderWorkerSet, LeaderWorkerSetSpec, StartupPolicy};
-use lws_api::names::{GROUP_READY, annotation, ds_label, label};
+use lws_api::leaderworkerset::LeaderWorkerSet;
+use lws_api::names::{annotation, ds_label, label};
 use lws_api::record::{RolloutPhase, StatusRecord};
-use lws_api::template::PodTemplate;
-use lws_core::model::wire::WirePod;
-use lws_core::model::{Health, IgnoredContainers, Pod, state};
-use serde::Deserialize;
+use lws_core::admission::set::lws::KUEUE_QUEUE;
+use lws_core::admission::set::overrides;
+use lws_core::controllers::disaggregatedset::slice::SlicePacing;
+use lws_core::controllers::disaggregatedset::targets::{self, ScalingUnit};
+use lws_core::model::json::{list_at, raw};
+use lws_core::model::numbers::{count, unsigned};
+use lws_core::model::{Ds, Kind, Lws, state};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::resources::requests_of;
-use lws_core::admission::set::lws::{KUEUE_PARENT, KUEUE_QUEUE, startup_probe_seconds};
-use lws_core::admission::set::overrides;
-use lws_core::controllers::disaggregatedset::slice::SlicePacing;
-use lws_core::controllers::disaggregatedset::targets::{self, RoleLimits, ScalingUnit};
-use lws_core::model::json::{list_at, raw, str_at};
-use lws_core::model::numbers::{count, unsigned};
-use lws_core::model::{Ds, Kind, Lws};
-use lws_core::resources::group_size;
+pub(crate) use self::group::Group;
+use self::group::groups;
+pub(crate) use self::unit::{STARTUP_SECONDS, Unit};
+use crate::object::{annotation_of, label_of, name_of};
 
-/// The label that has the name of a node.
-const HOSTNAME: &str = "kubernetes.io/hostname";
 /// A set with more groups than this gets no forecast, because the estimate would take too long.
 const MAX_GROUPS: u64 = 10_000;
-/// The recommended `startupDeadlineSeconds`. A start is assumed to take at most this long, unless
-/// the set has its own deadline or a startup probe.
-pub(crate) const STARTUP_SECONDS: i64 = 3600;
 
 /// What is known about the controller that manages the sets of a cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
@@ -129,43 +124,6 @@ pub(crate) struct Set<'a> {
     /// The copies of the model that serve now. Each is one revision of one slice, and lists the
     /// ready groups of each entry of `units`. Empty if the groups of a manifest do not all run yet.
     copies: Vec<Vec<Vec<Group<'a>>>>,
-}
-
-/// A role, a sub-role or a whole LeaderWorkerSet, with its groups. See [`ScalingUnit`].
-#[derive(Clone)]
-pub(crate) struct Unit<'a> {
-    /// `ROLE[/SUB-ROLE]`, or empty for a LeaderWorkerSet.
-    pub name: String,
-    /// The JSON pointer to `spec` within the set.
-    pub path: String,
-    pub spec: LeaderWorkerSetSpec,
-    /// The desired groups per slice.
-    pub replicas: u64,
-    /// The desired groups per slice across all sub-roles of the role. They share one disruption
-    /// budget.
-    pub role_replicas: u64,
-    pub is_sub_role: bool,
-    pub limits: RoleLimits,
-    /// Whether any sub-role of this role sets its own `maxSurge` or `maxUnavailable`.
-    pub has_own_limits: bool,
-    /// Whether Kueue admits the groups.
-    pub is_queued: bool,
-    pub groups: Vec<Group<'a>>,
-    /// A running leader pod if the set [is applied](Subject::is_applied), or else the leader
-    /// template.
-    pub leader: Value,
-    /// A running worker pod if the set is applied, or else the worker template.
-    pub worker: Value,
-}
-
-/// The pods of a group that are not terminating.
-#[derive(Clone)]
-pub(crate) struct Group<'a> {
-    pub slice: u64,
-    pub leader: &'a Value,
-    pub workers: Vec<&'a Value>,
-    /// Whether the group serves, as the controllers judge it for an eviction.
-    health: Health,
 }
 
 impl<'a> Set<'a> {
@@ -505,296 +463,6 @@ impl<'a> Set<'a> {
     }
 }
 
-impl<'a> Unit<'a> {
-    /// Creates the single unit that represents a LeaderWorkerSet with this spec.
-    fn new(spec: LeaderWorkerSetSpec, mut groups: Vec<Group<'a>>, is_applied: bool) -> Self {
-        let ignored = IgnoredContainers::of(spec.failure_policy.as_ref());
-        for group in &mut groups {
-            group.health = group.assess_health(&ignored);
-        }
-        let templates = &spec.leader_worker_template;
-        let running = groups.iter().find(|it| is_applied && it.is_ready());
-        let leader = match running {
-            Some(group) => group.leader.clone(),
-            None => templates.leader_template().to_value(),
-        };
-        let worker = match running.and_then(|group| group.workers.first()) {
-            Some(&worker) => worker.clone(),
-            None => templates.worker_template.to_value(),
-        };
-        let replicas = u64::from(unsigned(spec.replicas()));
-        Self {
-            name: String::new(),
-            path: "/spec".to_owned(),
-            replicas,
-            role_replicas: replicas,
-            is_sub_role: false,
-            limits: RoleLimits::resolve(Some(&spec), replicas),
-            has_own_limits: false,
-            is_queued: annotation_of(&leader, KUEUE_PARENT).is_some()
-                || !label_of(&leader, KUEUE_QUEUE).is_empty(),
-            spec,
-            groups,
-            leader,
-            worker,
-        }
-    }
-
-    /// Returns the number of workers in a group.
-    pub fn workers(&self) -> u64 {
-        u64::from(group_size(&self.spec)).saturating_sub(1)
-    }
-
-    /// Returns the leader and, if a group has any, a worker.
-    pub fn pods(&self) -> impl Iterator<Item = &Value> {
-        let worker = (self.workers() > 0).then_some(&self.worker);
-        std::iter::once(&self.leader).chain(worker)
-    }
-
-    /// Returns whether every ready group has the size, the requests and the node selector that the
-    /// capacity estimate assumes. The groups of another revision may differ.
-    pub fn has_uniform_groups(&self) -> bool {
-        let is_like = |pod: &Value, other: &Value| {
-            requests_of(pod) == requests_of(other)
-                && raw(pod, "/spec/nodeSelector") == raw(other, "/spec/nodeSelector")
-        };
-        self.groups.iter().filter(|it| it.is_ready()).all(|group| {
-            u64::from(count(group.workers.iter())) == self.workers()
-                && is_like(group.leader, &self.leader)
-                && group.workers.iter().all(|it| is_like(it, &self.worker))
-        })
-    }
-
-    /// Returns whether a template names the only node on which its pods can run.
-    pub fn selects_one_node(&self) -> bool {
-        let templates = &self.spec.leader_worker_template;
-        let pods = [templates.leader_template(), &templates.worker_template];
-        pods.map(PodTemplate::to_value).iter().any(|pod| {
-            !node_of(pod).is_empty() || raw(pod, "/spec/nodeSelector")[HOSTNAME].is_string()
-        })
-    }
-
-    /// Returns the topology key of exclusive placement, which gives each group its own domain.
-    pub fn topology(&self) -> Option<&str> {
-        let annotated = annotation_of(&self.leader, annotation::EXCLUSIVE_TOPOLOGY);
-        self.spec.group_topology().or(annotated)
-    }
-
-    /// Returns `waitForReplacementSeconds`, or `None` if an eviction would not first start a
-    /// replacement group.
-    pub fn wait_seconds(&self) -> Option<i64> {
-        let policy = self.spec.disruption_policy.as_ref()?;
-        let seconds = i64::from(policy.wait_for_replacement_seconds?);
-        (seconds > 0 && self.supports_surge_eviction()).then_some(seconds)
-    }
-
-    /// Returns whether `waitForReplacementSeconds` would have an effect.
-    pub fn supports_surge_eviction(&self) -> bool {
-        self.spec.leader_worker_template.recreates_groups() && !self.is_queued && !self.is_sub_role
-    }
-
-    /// Returns whether the role needs an extra group to keep serving during a rollout. That is the
-    /// case if `maxUnavailable` is 0, or is so high that all groups could stop at once.
-    pub fn needs_added_group(&self) -> bool {
-        self.limits.max_unavailable == 0 || self.replicas <= self.limits.max_unavailable
-    }
-
-    /// Returns whether a probe or a readiness gate keeps a group unready while it loads the model.
-    pub fn has_probe(&self) -> bool {
-        let is_probed =
-            |it: &Value| it["readinessProbe"].is_object() || it["startupProbe"].is_object();
-        self.pods().any(|pod| {
-            let mut gates = list_at(pod, "/spec/readinessGates").iter();
-            list_at(pod, "/spec/containers").iter().any(is_probed)
-                || list_at(pod, "/spec/initContainers").iter().any(is_probed)
-                || gates.any(|gate| gate["conditionType"] != GROUP_READY)
-        })
-    }
-
-    /// Returns the seconds that a group takes to load the model, if they are known.
-    ///
-    /// A pod shows only when it last became ready. A readiness probe that failed in between can
-    /// only lengthen a group's time, so this takes the shortest time among the groups.
-    pub fn load_seconds(&self) -> Option<i64> {
-        if !self.has_probe() {
-            return None;
-        }
-        let policy = self.spec.failure_policy.as_ref();
-        let deadline = policy.and_then(|it| it.startup_deadline_seconds);
-        let limit = deadline.map_or(STARTUP_SECONDS, i64::from);
-        let (groups, policy) = (self.groups.iter(), self.spec.startup_policy());
-        groups
-            .filter_map(|group| group.load_seconds(policy, limit))
-            .min()
-    }
-
-    /// Returns the number of desired groups of a slice that have no scheduled leader yet.
-    pub fn missing_groups(&self, slice: u64) -> u64 {
-        let groups = self.groups.iter().filter(|group| group.slice == slice);
-        let scheduled = count(groups.filter(|group| !node_of(group.leader).is_empty()));
-        self.replicas.saturating_sub(scheduled.into())
-    }
-}
-
-impl<'a> Group<'a> {
-    pub fn nodes(&self) -> BTreeSet<&'a str> {
-        let nodes = self.pods().into_iter().map(node_of);
-        nodes.filter(|node| !node.is_empty()).collect()
-    }
-
-    /// Returns whether the group has a pod on any of these nodes.
-    pub fn is_on(&self, nodes: &BTreeSet<&str>) -> bool {
-        self.nodes().iter().any(|node| nodes.contains(node))
-    }
-
-    /// Returns the leader, or else the workers.
-    pub fn members(&self, is_leader: bool) -> &[&'a Value] {
-        if is_leader {
-            std::slice::from_ref(&self.leader)
-        } else {
-            &self.workers
-        }
-    }
-
-    pub fn is_ready(&self) -> bool {
-        self.health.is_serving()
-    }
-
-    fn assess_health(&self, ignored: &IgnoredContainers) -> Health {
-        let decode = |pod: &Value| WirePod::deserialize(pod).ok().map(Pod::from);
-        let Some(leader) = decode(self.leader) else {
-            return Health::Down;
-        };
-        let workers = Vec::from_iter(self.workers.iter().copied().filter_map(decode));
-        Health::of_pods(&leader, std::iter::once(&leader).chain(&workers), ignored)
-    }
-
-    pub fn pods(&self) -> Vec<&'a Value> {
-        let mut pods = self.workers.clone();
-        pods.push(self.leader);
-        pods
-    }
-
-    fn belongs_to(&self, key: &ScalingUnit) -> bool {
-        let sub_role = key.sub_role.as_deref();
-        label_of(self.leader, ds_label::ROLE) == &*key.role
-            && sub_role.is_none_or(|name| label_of(self.leader, ds_label::SUBROLE) == name)
-    }
-
-    /// Returns the seconds from when the group was scheduled until it became ready.
-    ///
-    /// Returns `None` if a pod is not ready or a container has restarted. Also returns `None` if
-    /// the time is longer than a start can take, because the group must have become ready a second
-    /// time. The pods' startup probes give that limit, or else `limit` does, in seconds.
-    // Test: `probe_that_failed_long_after_the_start_does_not_count_as_a_load`.
-    fn load_seconds(&self, policy: StartupPolicy, limit: i64) -> Option<i64> {
-        let (mut scheduled, mut ready) = (Vec::new(), Vec::new());
-        for pod in self.pods() {
-            let mut containers = list_at(pod, "/status/containerStatuses").iter();
-            if containers.any(|it| it["restartCount"].as_i64() > Some(0)) {
-                return None;
-            }
-            scheduled.push(true_since(pod, "PodScheduled")?);
-            ready.push(true_since(pod, "Ready")?);
-        }
-        let start = match policy {
-            StartupPolicy::LeaderCreated => scheduled.into_iter().max()?,
-            StartupPolicy::LeaderReady => scheduled.into_iter().min()?,
-        };
-        let end = ready.into_iter().max()?;
-        let deadline = match self.pods().into_iter().filter_map(probe_deadline).max() {
-            Some(deadline) => deadline,
-            None => start.as_second().saturating_add(limit),
-        };
-        (end.as_second() <= deadline).then_some(end.duration_since(start).as_secs().max(0))
-    }
-}
-
-/// Returns the Unix time by which a pod with a startup probe first became ready. That is when the
-/// probe's time ended, plus the time until the first readiness probe.
-fn probe_deadline(pod: &Value) -> Option<i64> {
-    let statuses = list_at(pod, "/status/containerStatuses").iter();
-    let starts = statuses.filter_map(|it| str_at(it, "/state/running/startedAt").parse().ok());
-    let started: Timestamp = starts.max().or(true_since(pod, "PodScheduled"))?;
-    let limits = list_at(pod, "/spec/containers")
-        .iter()
-        .filter_map(|container| {
-            let readiness = |field: &str| raw(container, "/readinessProbe")[field].as_i64();
-            let first_readiness = readiness("initialDelaySeconds")
-                .unwrap_or(0)
-                .saturating_add(readiness("periodSeconds").unwrap_or(10));
-            Some(startup_probe_seconds(container)?.saturating_add(first_readiness))
-        });
-    Some(started.as_second().saturating_add(limits.max()?))
-}
-
-/// Sorts the pods that are not terminating into groups, and omits groups without a leader.
-fn groups<'a>(pods: &[&'a Value]) -> Vec<Group<'a>> {
-    let mut members: BTreeMap<(&str, &str), Vec<&Value>> = BTreeMap::new();
-    for &pod in pods {
-        if !is_terminating(pod) {
-            let key = (
-                label_of(pod, label::NAME),
-                label_of(pod, label::GROUP_INDEX),
-            );
-            members.entry(key).or_default().push(pod);
-        }
-    }
-    let mut groups = Vec::new();
-    for pods in members.into_values() {
-        let (leaders, workers): (Vec<&Value>, Vec<&Value>) = pods
-            .into_iter()
-            .partition(|pod| label_of(pod, label::WORKER_INDEX) == "0");
-        if let Some(&leader) = leaders.first() {
-            let slice = label_of(leader, ds_label::SLICE).parse().unwrap_or(0);
-            groups.push(Group {
-                slice,
-                leader,
-                workers,
-                health: Health::Down,
-            });
-        }
-    }
-    groups
-}
-
 fn is_number(text: &str) -> bool {
     text.parse::<u32>().is_ok()
-}
-
-fn true_since(object: &Value, condition: &str) -> Option<Timestamp> {
-    let mut conditions = list_at(object, "/status/conditions").iter();
-    let found = conditions.find(|it| it["type"] == condition && it["status"] == "True")?;
-    Some(
-        str_at(found, "/lastTransitionTime")
-            .parse()
-            .unwrap_or_default(),
-    )
-}
-
-pub(crate) fn name_of(object: &Value) -> &str {
-    str_at(object, "/metadata/name")
-}
-
-pub(crate) fn namespace_of(object: &Value) -> &str {
-    str_at(object, "/metadata/namespace")
-}
-
-pub(crate) fn node_of(pod: &Value) -> &str {
-    str_at(pod, "/spec/nodeName")
-}
-
-/// Returns the value of a label, which is empty if the object lacks it.
-pub(crate) fn label_of<'a>(object: &'a Value, key: &str) -> &'a str {
-    // `Value::pointer` would allocate, and this runs for every node and set.
-    let labels = object["metadata"].get("labels");
-    labels.and_then(|it| it[key].as_str()).unwrap_or_default()
-}
-
-pub(crate) fn annotation_of<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
-    raw(object, "/metadata/annotations")[key].as_str()
-}
-
-pub(crate) fn is_terminating(object: &Value) -> bool {
-    !raw(object, "/metadata/deletionTimestamp").is_null()
 }

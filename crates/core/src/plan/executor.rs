@@ -4,152 +4,23 @@
 //! followed by a GET. One request is in flight at a time, so the simulator can inject a crash or a
 //! lost response at every point.
 
+mod managed_fields;
+mod request;
+
 use std::sync::Arc;
 
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 
+pub use self::request::Request;
+use self::request::request;
 use crate::model::json::str_at;
 use crate::model::{Kind, Meta, Target, Uid, wire};
 use crate::plan::denial::{ApiDenial, is_by_policy};
 use crate::plan::dropped_fields::with_free_name;
 use crate::plan::outcome::{ErrorKind, Expectation, Failure, Outcome, StepResult, Written};
 use crate::plan::ownership::{Ownership, classify};
-use crate::plan::{
-    Intent, OnAlreadyExists, OnError, Precondition, Propagation, Requirement, Step, Subresource,
-};
-
-/// One request to the API server.
-#[derive(Clone, Debug, PartialEq)]
-pub enum Request {
-    /// A POST, which fails if the name is taken.
-    Create {
-        /// The kind, namespace and name of the new object.
-        target: Target,
-        /// The complete object.
-        body: Arc<Value>,
-        /// Whether the caller needs the `managedFields` of the response, to convert the new entry
-        /// to `Apply`.
-        upgrade_managed_fields: bool,
-    },
-    /// POST with `dryRun=All`, which stores nothing.
-    DryRun {
-        /// The object to check.
-        target: Target,
-        /// The complete object.
-        body: Arc<Value>,
-    },
-    /// A LIST of ResourceQuotas.
-    ListQuotas {
-        /// Identifies the namespace whose quotas are listed. The kind and name are ignored.
-        target: Target,
-    },
-    /// One page of a LIST of the pods that can refer to a ComputeDomain.
-    ListDomainPods {
-        /// The ComputeDomain.
-        target: Target,
-        /// If true, lists the pods that are labeled with the ComputeDomain's name. If false, lists
-        /// the pods that have no ComputeDomain label and have not ended.
-        is_labeled: bool,
-        /// The `continue` token of the previous page, or empty.
-        page: String,
-    },
-    /// A GET of one object.
-    Read {
-        /// The object to read from the API server, bypassing the cache.
-        target: Target,
-    },
-    /// A forced server-side apply (`application/apply-patch+yaml`).
-    Apply {
-        /// The existing object to apply the configuration to.
-        target: Target,
-        /// The configuration to apply, with `metadata.uid` as a precondition.
-        body: Value,
-    },
-    /// A JSON merge patch (`application/merge-patch+json`).
-    Patch {
-        /// The object to merge the patch into.
-        target: Target,
-        /// The subresource to patch.
-        subresource: Subresource,
-        /// The patch, with `metadata.uid` and optionally `metadata.resourceVersion`.
-        body: Value,
-    },
-    /// A strategic merge patch of the status, which merges conditions by type.
-    MergeStatus {
-        /// The pod whose condition is set.
-        target: Target,
-        /// The patch, with `metadata.uid` and optionally `metadata.resourceVersion`.
-        body: Value,
-    },
-    /// DELETE with a UID precondition.
-    Delete {
-        /// The object to delete, by name.
-        target: Target,
-        /// The UID precondition, which protects a replacement of the same name.
-        uid: Uid,
-        /// The optional resourceVersion precondition.
-        resource_version: Option<Arc<str>>,
-        /// Whether the object remains until its dependents are deleted.
-        propagation: Propagation,
-        /// The grace period of a pod, or `None` for the one in its spec.
-        grace_period_seconds: Option<u32>,
-    },
-    /// POST to the `eviction` subresource.
-    Evict {
-        /// The pod.
-        target: Target,
-        /// The UID precondition.
-        uid: Uid,
-    },
-}
-
-impl Request {
-    /// Returns the object that the request addresses.
-    pub fn target(&self) -> &Target {
-        match self {
-            Self::Create { target, .. }
-            | Self::DryRun { target, .. }
-            | Self::ListQuotas { target }
-            | Self::ListDomainPods { target, .. }
-            | Self::Read { target }
-            | Self::Apply { target, .. }
-            | Self::Patch { target, .. }
-            | Self::MergeStatus { target, .. }
-            | Self::Evict { target, .. }
-            | Self::Delete { target, .. } => target,
-        }
-    }
-
-    /// Returns whether the executor needs only the metadata of the response.
-    pub fn reads_metadata_only(&self) -> bool {
-        match self {
-            Self::Create {
-                upgrade_managed_fields,
-                ..
-            } => !upgrade_managed_fields,
-            Self::Patch { .. } | Self::MergeStatus { .. } => true,
-            Self::DryRun { target, .. } => target.kind == Kind::Pod,
-            // The response to a DELETE can be a `Status` instead of the object, so it is read in
-            // full.
-            Self::Read { .. } | Self::Apply { .. } | Self::Delete { .. } | Self::Evict { .. } => {
-                false
-            }
-            Self::ListQuotas { .. } | Self::ListDomainPods { .. } => false,
-        }
-    }
-
-    /// Returns whether the request can change stored objects.
-    pub fn is_write(&self) -> bool {
-        !matches!(
-            self,
-            Self::Read { .. }
-                | Self::ListQuotas { .. }
-                | Self::ListDomainPods { .. }
-                | Self::DryRun { .. }
-        )
-    }
-}
+use crate::plan::{Intent, OnAlreadyExists, OnError, Step, Subresource};
 
 /// Which request of the current step the executor is handling.
 #[derive(Clone, Debug, PartialEq)]
@@ -374,7 +245,8 @@ impl Executor {
                 upgrade_managed_fields: true,
                 ..
             } => {
-                self.stage = Stage::UpgradingAfterCreate(managed_fields_patch(&object));
+                self.stage =
+                    Stage::UpgradingAfterCreate(managed_fields::patch(&object, &metadata(&object)));
                 self.record(StepResult::Performed(object));
             }
             // Discard the response to save memory. A plan can check hundreds of objects, and each
@@ -596,7 +468,7 @@ impl Executor {
         {
             return self.stop_on_conflict();
         }
-        self.stage = Stage::UpgradingBeforeApply(managed_fields_patch(object));
+        self.stage = Stage::UpgradingBeforeApply(managed_fields::patch(object, &metadata(object)));
     }
 
     fn expect_deletion(&mut self, target: &Target, uid: &Uid) {
@@ -667,136 +539,6 @@ fn conflicting_version(intent: &Intent) -> Option<Written> {
         uid: precondition.uid.clone(),
         expectation: Expectation::NotVersion(version),
     })
-}
-
-/// Returns the main request of an intent. `page` is the `continue` token of a LIST.
-fn request(intent: Intent, page: &str) -> Request {
-    match intent {
-        Intent::Verify {
-            target,
-            requirement: requirement @ (Requirement::NoPodInDomain | Requirement::NoClaimFrom(_)),
-        } => Request::ListDomainPods {
-            target,
-            is_labeled: requirement == Requirement::NoPodInDomain,
-            page: page.to_owned(),
-        },
-        Intent::Verify { target, .. } => Request::Read { target },
-        Intent::CheckQuotas { target, .. } => Request::ListQuotas { target },
-        Intent::DryRun { target, body, .. } => Request::DryRun { target, body },
-        Intent::Create {
-            target,
-            body,
-            upgrade_managed_fields,
-            on_already_exists: _,
-        } => Request::Create {
-            target,
-            body,
-            upgrade_managed_fields,
-        },
-        Intent::Apply {
-            target,
-            mut precondition,
-            body,
-            upgrade_managed_fields,
-        } => {
-            // Drop the resourceVersion precondition, which would now conflict. The preceding
-            // `managedFields` patch has checked that version and then changed it.
-            if upgrade_managed_fields {
-                precondition.resource_version = None;
-            }
-            Request::Apply {
-                target,
-                body: with_precondition(Arc::unwrap_or_clone(body), &precondition),
-            }
-        }
-        Intent::Patch {
-            target,
-            precondition,
-            subresource,
-            body,
-        } => Request::Patch {
-            target,
-            subresource,
-            body: with_precondition(body, &precondition),
-        },
-        Intent::SetCondition {
-            target,
-            precondition,
-            condition,
-        } => Request::MergeStatus {
-            target,
-            body: with_precondition(
-                json!({"status": {"conditions": [condition]}}),
-                &precondition,
-            ),
-        },
-        Intent::Evict { target, uid } => Request::Evict { target, uid },
-        Intent::Delete {
-            target,
-            precondition,
-            propagation,
-            grace_period_seconds,
-        } => Request::Delete {
-            target,
-            uid: precondition.uid,
-            resource_version: precondition.resource_version,
-            propagation,
-            grace_period_seconds,
-        },
-    }
-}
-
-fn with_precondition(mut body: Value, precondition: &Precondition) -> Value {
-    let uid = precondition.uid.as_str();
-    json_patch::merge(&mut body, &json!({"metadata": {"uid": uid}}));
-    if let Some(version) = &precondition.resource_version {
-        let metadata = json!({"resourceVersion": &**version});
-        json_patch::merge(&mut body, &json!({"metadata": metadata}));
-    }
-    body
-}
-
-/// Builds the patch that *upgrades* `managedFields`, like client-go's `csaupgrade`: it converts the
-/// `Update` entry of the POST into an `Apply` entry. Otherwise a later apply could not remove the
-/// fields that the POST set.
-fn managed_fields_patch(object: &Value) -> Value {
-    let meta = metadata(object);
-    let mut entries = object
-        .pointer("/metadata/managedFields")
-        .cloned()
-        .unwrap_or_else(|| json!([]));
-    if meta.controller_ref.is_none()
-        && let Some(entries) = entries.as_array_mut()
-    {
-        take_over_restored_fields(entries);
-    }
-    for entry in entries.as_array_mut().into_iter().flatten() {
-        let is_from_create = entry["manager"] == lws_api::names::FIELD_MANAGER
-            && entry["operation"] == "Update"
-            && entry["subresource"].as_str().is_none_or(str::is_empty);
-        if is_from_create {
-            entry["operation"] = json!("Apply");
-        }
-    }
-    json!({"metadata": {"uid": meta.uid.as_str(), "resourceVersion": &*meta.resource_version, "managedFields": entries}})
-}
-
-/// Makes lws the field manager of the fields that a backup tool set when it restored a StatefulSet
-/// or Deployment. Otherwise an apply could never remove those fields: renaming a container would
-/// leave the old one in place.
-fn take_over_restored_fields(entries: &mut Vec<Value>) {
-    let manager = lws_api::names::FIELD_MANAGER;
-    let is_creator = |entry: &Value| entry.pointer("/fieldsV1/f:spec/f:selector").is_some();
-    let Some(position) = entries.iter().position(is_creator) else {
-        return;
-    };
-    let mut creator = entries.remove(position);
-    json_patch::merge(
-        &mut creator,
-        &json!({"manager": manager, "operation": "Apply"}),
-    );
-    entries.retain(|entry| entry["manager"] != manager);
-    entries.push(creator);
 }
 
 fn metadata(object: &Value) -> Meta {

@@ -1,10 +1,12 @@
 //! Requests and outcomes for each kind of step. The expected controller has the UID `lws-uid`.
 
+use serde_json::json;
+
 use super::*;
 use crate::model::ObjectKey;
-use crate::plan::Reason;
 use crate::plan::events::{Action, Event, Reference};
 use crate::plan::ownership::ExpectedController;
+use crate::plan::{Precondition, Propagation, Reason};
 use crate::testing::failure;
 
 fn target(name: &str) -> Target {
@@ -301,13 +303,13 @@ fn upgrade_takes_over_the_fields_of_a_restored_workload_only_if_it_has_no_contro
     object["metadata"]["managedFields"] =
         json!([edited, restored, entry("lws", "Update", "f:replicas")]);
     assert_eq!(
-        managed_fields_patch(&object)["metadata"]["managedFields"],
+        managed_fields::patch(&object, &metadata(&object))["metadata"]["managedFields"],
         json!([edited, restored, entry("lws", "Apply", "f:replicas")])
     );
 
     object["metadata"]["ownerReferences"] = json!([]);
     assert_eq!(
-        managed_fields_patch(&object)["metadata"]["managedFields"],
+        managed_fields::patch(&object, &metadata(&object))["metadata"]["managedFields"],
         json!([edited, entry("lws", "Apply", "f:selector")])
     );
 }
