@@ -12,6 +12,9 @@ use mimalloc::MiMalloc;
 static ALLOCATOR: MiMalloc = MiMalloc;
 
 fn main() -> ExitCode {
+    // Return freed memory to the system at once. After mimalloc's default delay, the peak of a large
+    // set is up to a third higher. The case `groups-1000` of the benchmark checks this.
+    mimalloc::option_set(mimalloc::sys::mi_option_purge_delay, 0);
     let flags = match Flags::parse_go(std::env::args_os()) {
         Ok(flags) => flags,
         Err(error) => {
