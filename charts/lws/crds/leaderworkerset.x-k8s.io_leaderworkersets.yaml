@@ -9621,6 +9621,13 @@ spec:
           rule: >-
             (self.?spec.?podTerminationPolicy.orValue('Sequential') == 'Parallel') ==
             (oldSelf.?spec.?podTerminationPolicy.orValue('Sequential') == 'Parallel')
+        - fieldPath: .spec.replicas
+          message: replicas * size must not be greater than 1000000
+          rule: >-
+            self.?spec.?replicas.orValue(1) *
+            self.?spec.?leaderWorkerTemplate.?size.orValue(1) <= 1000000 || self.?spec.?replicas.orValue(1) *
+            self.?spec.?leaderWorkerTemplate.?size.orValue(1) <= oldSelf.?spec.?replicas.orValue(1) *
+            oldSelf.?spec.?leaderWorkerTemplate.?size.orValue(1)
     served: true
     storage: true
     subresources:

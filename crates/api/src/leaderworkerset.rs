@@ -42,6 +42,8 @@ use crate::template::{ClaimTemplate, PodTemplate};
 
 /// The maximum of `spec.replicas`.
 pub const MAX_REPLICAS: i32 = 1_000_000;
+/// The most pods in a set, across its roles and slices.
+pub const MAX_SET_PODS: i64 = 1_000_000;
 
 /// Desired state of the LeaderWorkerSet.
 #[derive(

@@ -35,6 +35,8 @@ pub const SUBGROUP_POLICY_ADDED: &str = "subGroupPolicy cannot be added after cr
 pub const SUBGROUP_POLICY_REMOVED: &str = "subGroupPolicy cannot be removed after creation";
 /// An update changes an immutable field.
 pub const IMMUTABLE: &str = "field is immutable";
+/// An update grows a LeaderWorkerSet beyond [`MAX_SET_PODS`](crate::leaderworkerset::MAX_SET_PODS).
+pub const POD_LIMIT: &str = "replicas * size must not be greater than 1000000";
 /// Some roles have 0 replicas and others do not. Roles with external scaling or sub-roles are
 /// exempt.
 pub const ROLES_ZERO_OR_NOT: &str = "replicas must be zero for all non-External unpartitioned roles or non-zero for all non-External unpartitioned roles";

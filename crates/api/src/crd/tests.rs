@@ -448,11 +448,11 @@ fn cel_rules_are_at_the_expected_paths() {
 }
 
 #[test]
-fn rules_do_not_read_replicas_or_rollout_limits() {
+fn rules_do_not_read_rollout_limits() {
     let schema = schema(LWS);
     for rule in schema["x-kubernetes-validations"].as_array().unwrap() {
         let text = rule["rule"].as_str().unwrap();
-        for term in ["?replicas", "maxSurge", "maxUnavailable", "metadata"] {
+        for term in ["maxSurge", "maxUnavailable", "metadata"] {
             assert!(!text.contains(term), "{text}");
         }
     }
@@ -481,16 +481,17 @@ fn each_rule_has_a_message_and_a_field_path() {
         (messages::HASH_WITHOUT_CLAIMS, ".spec.groupIdentity"),
         (messages::HASH_WITHOUT_PARTITION, ".spec.groupIdentity"),
     ];
-    let immutability = [
+    let transitions = [
         (messages::SUBGROUP_POLICY_ADDED, subgroup),
         (messages::SUBGROUP_POLICY_REMOVED, subgroup),
         (messages::IMMUTABLE, ".spec.groupIdentity"),
         (messages::IMMUTABLE, ".spec.podTerminationPolicy"),
+        (messages::POD_LIMIT, ".spec.replicas"),
     ];
     let schema = schema(LWS);
     let rules = schema["x-kubernetes-validations"].as_array().unwrap();
-    assert_eq!(rules.len(), ratcheting.len() + immutability.len());
-    for (rule, (message, path)) in rules.iter().zip(ratcheting.into_iter().chain(immutability)) {
+    assert_eq!(rules.len(), ratcheting.len() + transitions.len());
+    for (rule, (message, path)) in rules.iter().zip(ratcheting.into_iter().chain(transitions)) {
         assert_eq!(rule["message"], message);
         assert_eq!(rule["fieldPath"], path);
         let ratchets = ratcheting.contains(&(message, path));

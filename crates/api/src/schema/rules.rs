@@ -8,6 +8,7 @@
 
 use kube::core::{Reason, Rule};
 
+use crate::leaderworkerset::MAX_SET_PODS;
 use crate::messages;
 
 // Field paths that violations are reported at.
@@ -24,6 +25,7 @@ const REPLACEMENT_FIELD: &str = ".spec.groupReplacementPolicy";
 const POLICY: &str = "?spec.?leaderWorkerTemplate.?subGroupPolicy";
 const SUBGROUP: &str = "?spec.?leaderWorkerTemplate.?subGroupPolicy.?subGroupSize";
 const EXCLUDED: &str = "?spec.?leaderWorkerTemplate.?subGroupPolicy.?subGroupPolicyType.orValue('LeaderWorker') == 'LeaderExcluded'";
+const REPLICAS: &str = "?spec.?replicas.orValue(1)";
 const SIZE: &str = "?spec.?leaderWorkerTemplate.?size.orValue(1)";
 const RECREATES: &str = "?spec.?leaderWorkerTemplate.?restartPolicy.orValue('RecreateGroupOnPodRestart') \
      in ['RecreateGroupOnPodRestart', 'RecreateGroupAfterStart']";
@@ -44,6 +46,7 @@ pub(crate) fn leader_worker_set() -> Vec<Rule> {
         restart_rules(),
         identity_rules(),
         transition_rules(),
+        vec![pod_limit()],
     ]
     .concat()
 }
@@ -170,6 +173,18 @@ fn transition_rules() -> Vec<Rule> {
             format!("(self.{PARALLEL}) == (oldSelf.{PARALLEL})"),
         ),
     ]
+}
+
+/// Returns the rule that limits the pods of a set. Unlike the webhook's check, it also applies to
+/// the `scale` subresource.
+// Test: `scale_subresource_rejects_replicas_out_of_range`.
+fn pod_limit() -> Rule {
+    let [pods, old_pods] = ["self", "oldSelf"].map(|it| format!("{it}.{REPLICAS} * {it}.{SIZE}"));
+    rule(
+        messages::POD_LIMIT,
+        ".spec.replicas",
+        format!("{pods} <= {MAX_SET_PODS} || {pods} <= {old_pods}"),
+    )
 }
 
 /// Returns the rules of a group or subgroup placement: only an exclusive one has a topology key.

@@ -1,6 +1,7 @@
 //! Limits the pods of a group and of a set, so that a typing error cannot exhaust the memory of
 //! Kubernetes' own controllers. The StatefulSet controller allocates a slot for each replica.
 
+use lws_api::leaderworkerset::MAX_SET_PODS;
 use serde_json::Value;
 
 use crate::model::ErrorList;
@@ -8,8 +9,6 @@ use crate::model::json::{list_at, raw};
 
 /// The most pods in a group.
 const MAX_GROUP_PODS: i64 = 100_000;
-/// The most pods in a set, across its roles and slices.
-const MAX_SET_PODS: i64 = 1_000_000;
 
 /// Denies a set that exceeds a limit. A stored set may stay as large as it is, or shrink.
 pub(super) fn check(new: &Value, old: Option<&Value>, errors: &mut ErrorList) {

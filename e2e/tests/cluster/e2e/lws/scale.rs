@@ -107,8 +107,8 @@ async fn scale_subresource_counts_groups() -> Result<()> {
 #[tokio::test]
 async fn scale_subresource_rejects_replicas_out_of_range() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        ctx.create(LwsBuilder::new("demo", 0, 1)).await?;
-        for replicas in [-1, 1_000_001] {
+        ctx.create(LwsBuilder::new("demo", 0, 1_000)).await?;
+        for replicas in [-1, 1_001, 1_000_001] {
             let patch = Patch::Merge(json!({"spec": {"replicas": replicas}}));
             let api = ctx.api(Kind::Lws);
             let outcome = api
