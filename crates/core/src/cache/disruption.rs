@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use jiff::Timestamp;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{annotation, ds_label, label};
 
@@ -85,7 +86,7 @@ impl Cache {
         &self,
         includes_unready: bool,
     ) -> impl Iterator<Item = &Lws> {
-        let mut keys = BTreeSet::from_iter(self.replacing_sets());
+        let mut keys = BTreeSet::from_iter(self.disruptions.replacing.keys().map(|(key, _)| key));
         keys.extend(self.pods.unschedulable.values());
         if includes_unready {
             let sets = self.leader_worker_sets.values();
@@ -95,13 +96,17 @@ impl Cache {
             .filter_map(|key| self.lws(key).map(Arc::as_ref))
     }
 
-    /// Returns the sets of all namespaces that are replacing a group.
-    pub(super) fn replacing_sets(&self) -> impl Iterator<Item = &ObjectKey> {
-        self.disruptions.replacing.keys().map(|(key, _)| key)
+    /// Returns the sets of all namespaces with a replacement that [depends on other
+    /// sets](Replacement::depends_on_others).
+    pub(super) fn contending_sets(&self) -> impl Iterator<Item = &ObjectKey> {
+        let sets = self.disruptions.replacing.iter();
+        sets.filter(|(_, entries)| entries.iter().any(Replacement::depends_on_others))
+            .map(|((key, _), _)| key)
     }
 
     /// Indexes a workload by whether it has the annotation `replacements`. If the annotation has
-    /// changed, enqueues all sets that have one, because their turn may have come.
+    /// changed, enqueues the sets whose turn may have come.
+    // Test: `changed_replacement_enqueues_only_the_sets_that_depend_on_it`.
     pub(super) fn index_replacements<T: Object>(
         &mut self,
         kind: Kind,
@@ -116,13 +121,22 @@ impl Cache {
             return;
         }
         let replacing = &mut self.disruptions.replacing;
-        if let Some((key, _)) = old {
-            replacing.remove(&(key.clone(), kind));
-        }
+        let mut before = old.and_then(|(key, _)| replacing.remove(&(key.clone(), kind)));
+        let mut after = None;
         if let (Some((key, _)), Some(workload)) = (new, &delta.new) {
-            replacing.insert((key.clone(), kind), replacements::read(workload.meta()));
+            let entries = replacements::read(workload.meta());
+            replacing.insert((key.clone(), kind), entries.clone());
+            triggers.lws.insert(key.clone());
+            after = Some(entries);
         }
-        triggers.lws.extend(self.replacing_sets().cloned());
+        // If only `progressTime` has changed, the set has copied the progress of another set, for
+        // which all sets were already enqueued.
+        for entry in before.iter_mut().chain(&mut after).flatten() {
+            entry.progress_time = Timestamp::MIN;
+        }
+        if before != after {
+            triggers.lws.extend(self.contending_sets().cloned());
+        }
     }
 
     /// Applies a PodDisruptionBudget watch event or list, and returns the keys to reconcile.

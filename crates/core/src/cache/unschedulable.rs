@@ -48,7 +48,7 @@ impl Cache {
                 self.trigger_waiting_peers(lws, triggers);
                 if has_placement_changed {
                     // The extra group of any set may have to release its nodes, or may now start.
-                    triggers.lws.extend(self.replacing_sets().cloned());
+                    triggers.lws.extend(self.contending_sets().cloned());
                 }
                 if has_placement_changed && reclaims::deadline(lws).is_some() {
                     triggers.add_capacity(lws.key());

@@ -2,8 +2,9 @@
 
 use super::*;
 use crate::cache::Triggers;
+use crate::model::state::replacements::{self, Cause, Milestone, Replacement, State};
 use crate::testing::{
-    applied, deleted, lws, native, node, owner, relisted, service, stateful_set, volcano,
+    applied, at, deleted, lws, native, node, owner, relisted, service, stateful_set, volcano,
     volcano_group, workload,
 };
 
@@ -521,4 +522,42 @@ fn deleting_a_pod_of_a_volcano_pod_group_triggers_the_lws_only_with_volcano() {
     };
     assert_eq!(triggered_by_deletion(volcano()), 1);
     assert_eq!(triggered_by_deletion(native()), 0);
+}
+
+#[test]
+fn changed_replacement_enqueues_only_the_sets_that_depend_on_it() {
+    let workload = |name: &str, cause, state, progress: u32| {
+        let entry = Replacement {
+            state,
+            reached: Milestone::Scheduled,
+            progress_time: at(progress.into()),
+            ..Replacement::new("group", cause, at(0))
+        };
+        let (key, value) = replacements::encode(&[entry]);
+        stateful_set(name).annotation(key, value).version(progress)
+    };
+    for (cause, state, state_of_other, expected) in [
+        (
+            Cause::Eviction,
+            State::WaitingForNodes,
+            State::Loading,
+            true,
+        ),
+        (
+            Cause::Eviction,
+            State::WaitingForNodes,
+            State::Starting,
+            false,
+        ),
+        (Cause::Eviction, State::Loading, State::Loading, false),
+        (Cause::Recreation, State::Loading, State::Loading, true),
+        (Cause::Recreation, State::Available, State::Loading, false),
+    ] {
+        let mut cache = Cache::default();
+        cache.put(workload("x", cause, state, 1));
+        cache.put(workload("y", Cause::Eviction, State::Starting, 2));
+        let triggers = cache.put(workload("y", Cause::Eviction, state_of_other, 3));
+        let case = format!("{cause:?}, {state:?}, {state_of_other:?}");
+        assert_eq!(triggers.lws.contains(&key("x")), expected, "{case}");
+    }
 }

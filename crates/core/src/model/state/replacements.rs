@@ -143,6 +143,21 @@ impl Replacement {
         self.cause != Cause::Eviction && self.state != State::Needed
     }
 
+    /// Returns whether the groups of other sets can still delay the extra group, or take its nodes.
+    /// A replacement keeps its nodes once it is scheduled, and a returning index once it serves.
+    pub fn depends_on_others(&self) -> bool {
+        match self.state {
+            State::Available | State::Needed | State::Canceled => false,
+            State::Loading => self.is_returning() || self.reached < Milestone::Scheduled,
+            State::WaitingForRollout
+            | State::WaitingForTurn
+            | State::Starting
+            | State::WaitingForNodes
+            | State::WaitingForQuota
+            | State::WaitingForDrain => true,
+        }
+    }
+
     /// Returns when a wait of `waitForReplacementSeconds` ends, unless there is progress.
     ///
     /// An entry waits for its turn for at most one such wait, and then gets a wait of its own.

@@ -79,6 +79,16 @@ impl Pool {
         Self::new(template, &used, cache)
     }
 
+    /// Returns the names of the nodes.
+    pub fn nodes(&self) -> impl Iterator<Item = &str> {
+        self.nodes.iter().map(Arc::as_ref)
+    }
+
+    /// Returns whether no node could run the pods.
+    pub fn is_empty(&self) -> bool {
+        self.nodes.is_empty()
+    }
+
     /// Returns whether the node with this name is in the pool.
     pub fn contains(&self, node: &str) -> bool {
         self.nodes.contains(node)

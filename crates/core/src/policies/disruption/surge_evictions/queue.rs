@@ -377,9 +377,10 @@ impl Observer<'_> {
 fn amounts(lws: &Lws) -> (u64, u64) {
     let template = &lws.spec.leader_worker_template;
     let total = |template| devices(template).into_values().fold(0, u64::saturating_add);
+    let worker = total(&template.worker_template);
     match (
-        total(template.leader_template()),
-        total(&template.worker_template),
+        template.leader_template.as_ref().map_or(worker, total),
+        worker,
     ) {
         (0, 0) => (1, 1),
         amounts => amounts,
@@ -401,9 +402,9 @@ fn nodes_by_user(lws: &Lws, pool: &Pool, cache: &Cache) -> BTreeMap<Option<Strin
             .map(|it| &*it.key().name)
     };
     let mut nodes = BTreeMap::new();
-    for node in cache.all_nodes() {
+    for node in pool.nodes().filter_map(|name| cache.node(name)) {
         let name = &node.meta.key.name;
-        if !pool.contains(name) || node.is_cordoned || node.state.ready_since().is_none() {
+        if node.is_cordoned || node.state.ready_since().is_none() {
             continue;
         }
         let mut leaders = cache.pods_on(name).map(|pod| own_leader(pod));
