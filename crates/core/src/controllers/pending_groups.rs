@@ -177,9 +177,12 @@ pub fn reclaimable(lws: &Lws, cache: &Cache) -> Vec<(Group, Arc<str>)> {
                 && !(other.is_returning && has_served(lws, key, cache))
                 && !(may_still_start
                     && was_applied_after_failure(own.applied, other.set.failing_since(&other.key)));
+            // A revision that has been available would take the capacity back at once.
+            // Test: `stalled_rollout_reclaims_nothing_from_a_revision_that_was_available`.
+            let is_newer = is_stalled && revision.order > own.order && !lws.was_ever_available(key);
             // Never take a group's capacity for another role of the same revision, because the
             // roles need each other to serve.
-            revision.key != own.key && (has_priority || (is_stalled && revision.order > own.order))
+            revision.key != own.key && (has_priority || is_newer)
         };
         let mut others = waiting.iter().filter(comes_first);
         if let Some(other) = others.find(|other| other.capacity.could_use(&holder.members)) {

@@ -27,12 +27,6 @@ pub struct Lws {
 }
 
 impl Lws {
-    /// Returns whether `revision` [is failing](Self::is_failing) because it crashes at every start.
-    pub fn is_crashing(&self, revision: &str) -> bool {
-        self.failure_of(revision)
-            .is_some_and(|it| it.reason == "CrashLoop")
-    }
-
     /// Returns whether the status reports fewer ready groups than the spec asks for.
     pub fn lacks_ready_groups(&self) -> bool {
         self.status.ready_replicas < self.spec.replicas()

@@ -8,6 +8,7 @@
 //! | Which nodes could a pod use, and who else needs them? | [`Pool`] |
 //! | Which groups occupy capacity, but do not serve? | [`NonServingGroup`] |
 //! | Does the old revision have priority over the new one? | [`StableRevision`], [`has_unusable_role`] |
+//! | Must a failing revision release its capacity, because nothing serves? | [`FailedRevision`] |
 //!
 //! This module writes nothing. Rollouts, drains and the [capacity
 //! controller](crate::controllers::capacity) act on the answers. See `docs/design/capacity.md`.
@@ -16,6 +17,7 @@
 //! block the nodes of another. Pod priority solves most of that problem.
 
 pub(crate) mod node_pool;
+mod outage;
 mod pool;
 mod precedence;
 mod shortage;
@@ -23,10 +25,11 @@ mod stable;
 
 use std::time::Duration;
 
+pub use self::outage::FailedRevision;
+pub(crate) use self::outage::{copy_of, serving_copies};
 pub use self::pool::{Pool, competing_peers};
 pub use self::precedence::{CapacityDemand, NonServingGroup, cannot_serve};
 pub use self::shortage::{Lack, Shortage, Shortages, UnscheduledRole};
-pub(crate) use self::stable::required_roles;
 pub use self::stable::{
     StableRevision, follows_failure_of, has_served, has_unusable_role, is_stalled,
     old_group_lacks_capacity_at, protects_old_groups,

@@ -36,6 +36,9 @@ pub struct ObservedRollout {
     pub available: u32,
     /// Whether the rollout has completed.
     pub is_complete: bool,
+    /// The time at which an old revision [failed](crate::policies::capacity::FailedRevision), unless
+    /// the new one is failing too. It counts as progress.
+    pub old_failed_at: Option<Timestamp>,
 }
 
 impl ObservedRollout {
@@ -111,7 +114,7 @@ impl ObservedRollout {
             scaled: is_scaled,
             ready,
             available,
-            last_progress_time: best.last_progress_time.clone(),
+            last_progress_time: (self.old_failed_at.map(Time)).max(best.last_progress_time.clone()),
             ..current
         }
     }
@@ -187,6 +190,7 @@ mod tests {
             ready: count("ready") + count("available"),
             available: count("available"),
             is_complete: groups.iter().all(|group| *group == "available"),
+            old_failed_at: None,
         }
     }
 
@@ -236,6 +240,25 @@ mod tests {
             }
         }
         seconds
+    }
+
+    #[test]
+    fn deadline_restarts_once_when_an_old_revision_fails() {
+        let mut stored = None;
+        for (now, failed_at, since) in [
+            (10, Some(5), 10),
+            (90, None, 10),
+            (95, Some(92), 92),
+            (99, Some(92), 92),
+        ] {
+            let rollout = ObservedRollout {
+                old_failed_at: failed_at.map(at),
+                ..rollout("a", "old unready")
+            };
+            stored = rollout.track(stored.as_ref(), Some(60), at(now));
+            let actual = stored.clone().unwrap().last_progress_time;
+            assert_eq!(actual, Some(Time(at(since))), "{now}");
+        }
     }
 
     #[test]

@@ -58,7 +58,10 @@ pub(super) fn check_deletion(store: &Store, commit: &Commit) -> Result<(), Viola
         is_allowed = (is_allowed && exists)
             || (is_deleted && policy["whenDeleted"] == "Delete")
             || (is_scaled_down && policy["whenScaled"] == "Delete")
-            || child.is_some_and(|child| is_replaced(store, child, spec));
+            || child.is_some_and(|child| {
+                is_replaced(store, child, spec)
+                    || (policy["whenDeleted"] == "Delete" && is_abandoned(store, child))
+            });
     }
     if is_allowed {
         return Ok(());
@@ -92,6 +95,28 @@ fn is_replaced(store: &Store, child: &Value, spec: &Value) -> bool {
     ((always_deletes(&child["spec"]) && always_deletes(spec))
         || (is_removed && policy["whenDeleted"] == "Delete"))
         && ready_leaders.count() as i64 >= number(spec, "/replicas")
+}
+
+/// Returns whether `child` has no replicas, and a role of its revision has never had a serving
+/// leader.
+fn is_abandoned(store: &Store, child: &Value) -> bool {
+    let children = || store.list(Kind::LeaderWorkerSet).map(|(_, it)| &**it);
+    let revision = label(child, ds_label::REVISION);
+    let has_served = |role: &Value| {
+        let mut log = store
+            .log()
+            .iter()
+            .skip_while(|it| uid(&it.object) != uid(role));
+        log.any(|it| {
+            it.key.kind == Kind::Pod
+                && is_leader(&it.object)
+                && is_serving(&it.object)
+                && role["metadata"]["name"] == label(&it.object, labels::NAME)
+        })
+    };
+    children().any(|it| {
+        it["metadata"]["name"] == child["metadata"]["name"] && number(it, "/spec/replicas") == 0
+    }) && children().any(|it| label(it, ds_label::REVISION) == revision && !has_served(it))
 }
 
 fn role_spec<'a>(ds: &'a Value, name: &str) -> &'a Value {

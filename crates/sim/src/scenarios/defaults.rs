@@ -29,7 +29,7 @@ pub fn scenarios() -> Vec<Scenario> {
 }
 
 fn scenario(name: &str, case: impl Fn(u64) -> Case + Sync + 'static) -> Scenario {
-    Scenario::seeded(name, [8, 32], move |seed| case(seed).seed(seed))
+    Scenario::seeded(name, [16, 32], move |seed| case(seed).seed(seed))
 }
 
 /// Returns a set with the default limits and no policy.
@@ -71,6 +71,13 @@ fn last_serving_group() -> Vec<Scenario> {
         }),
         keeps_serving("scale_up_with_a_mistyped_selector", |seed| {
             plain(seed, &[1], 4, &[(10, ScaledRollout(2, UNSCHEDULABLE))])
+        }),
+        scenario("mistyped_selector_while_the_old_group_restarts", |seed| {
+            let events = [(10, CrashOn(0)), (30, Rollout(UNSCHEDULABLE))];
+            down_for_at_most(
+                LOAD_SECONDS + 30,
+                recommended(plain(seed, &[1], 0, &events)),
+            )
         }),
         scenario("scale_up_with_a_new_image_on_a_full_pool", |seed| {
             let experiment = plain(seed, &[1], 0, &[(10, ScaledRollout(2, "v2"))]);
@@ -142,58 +149,51 @@ fn groups_that_serve_nothing() -> Vec<Scenario> {
             })
         })
     };
-    fn crashes_at_every_start(seed: u64, replicas: &[i64]) -> Experiment {
+    fn fails_at_every_start(seed: u64, fault: ImageFault) -> Experiment {
+        let replicas: &[i64] = if seed % 4 < 2 { &[1] } else { &[1, 1] };
         let fix = (2 * LOAD_SECONDS + 17 * (seed % 32), Rollout("v2"));
-        let events = [
-            (0, Image("v1", Some(ImageFault::Crashes))),
-            (10, CrashOn(0)),
-            fix,
-        ];
+        let events = [(0, Image("v1", Some(fault))), (10, CrashOn(0)), fix];
         recommended(plain(seed, replicas, 0, &events))
     }
     vec![
-        recovers(
-            "fix_gets_the_quota_of_a_revision_that_always_crashes",
-            |seed| Experiment {
-                has_quota: true,
-                ..crashes_at_every_start(seed, &[1])
-            },
-        ),
-        recovers(
-            "fix_gets_the_nodes_of_a_revision_that_always_crashes",
-            |seed| crashes_at_every_start(seed, &[1]),
-        ),
-        recovers("fix_gets_the_nodes_of_a_role_that_always_crashes", |seed| {
+        recovers("fix_gets_the_capacity_of_a_failing_revision", |seed| {
             Experiment {
-                has_quota: seed % 4 >= 2,
-                ..crashes_at_every_start(seed, &[1, 1])
+                has_quota: seed % 8 >= 4,
+                ..fails_at_every_start(seed, fault(seed))
             }
         }),
         scenario(
-            "waiting_update_gets_the_nodes_of_a_revision_that_begins_to_crash",
+            "waiting_update_gets_the_capacity_of_a_revision_that_begins_to_fail",
+            |seed| old_revision_fails_after(100 + 17 * seed, seed),
+        ),
+        scenario(
+            "stalled_update_gets_the_capacity_of_a_revision_that_begins_to_fail",
+            |seed| {
+                let deadline = Experiment::readme().policies["progressDeadlineSeconds"].as_u64();
+                old_revision_fails_after(deadline.unwrap() + 100 + 17 * seed, seed)
+            },
+        ),
+        scenario(
+            "old_revision_returns_after_a_long_outage_of_its_registry",
             |seed| {
                 let replicas: &[i64] = if seed % 4 < 2 { &[1] } else { &[1, 1] };
+                let outage = 3 * LOAD_SECONDS;
                 let events = [
-                    (10, Rollout("v2")),
-                    (100 + 17 * seed, Image("v1", Some(ImageFault::Crashes))),
+                    (10, Rollout(if seed % 16 < 8 { MISTYPED } else { CRASHING })),
+                    (200, Image("v1", Some(ImageFault::Unpullable))),
                     (0, CrashOn(0)),
+                    (outage, Image("v1", None)),
                 ];
                 let mut experiment = recommended(plain(seed, replicas, 0, &events));
                 experiment.has_quota = seed % 8 >= 4;
-                // The old group fails two starts, and then each role loads in turn. Two roles can
-                // first split the free capacity until their scheduling deadline.
-                let loads = (2 + replicas.len() as u64) * LOAD_SECONDS;
-                let split = (replicas.len() as u64 - 1) * experiment.scheduling_deadline().unwrap();
                 experiment.with_policies().check(move |world: &World| {
                     let down = Outcome::of(world, &experiment).down_seconds;
-                    at_most("seconds down", down, loads + split)?;
-                    last_image_serves(world, &experiment)
+                    at_most("seconds down", down, outage + 2 * LOAD_SECONDS)
                 })
             },
         ),
         scenario("old_revision_is_tried_again_if_the_fix_fails_too", |seed| {
-            let replicas: &[i64] = if seed % 4 < 2 { &[1] } else { &[1, 1] };
-            let mut experiment = crashes_at_every_start(seed, replicas);
+            let mut experiment = fails_at_every_start(seed, ImageFault::Crashes);
             experiment.events[2].1 = Rollout(if seed % 8 < 4 { MISTYPED } else { CRASHING });
             experiment.events.push((LOAD_SECONDS, Image("v1", None)));
             experiment.with_policies().check(move |world: &World| {
@@ -234,6 +234,32 @@ fn groups_that_serve_nothing() -> Vec<Scenario> {
             },
         ),
     ]
+}
+
+/// Any 16 successive seeds combine these faults with the identities, the kinds of set and a quota.
+fn fault(seed: u64) -> ImageFault {
+    [ImageFault::Unpullable, ImageFault::Crashes][seed as usize / 8 % 2]
+}
+
+/// A good update waits for capacity. After `seconds`, the old group crashes and cannot start again.
+fn old_revision_fails_after(seconds: u64, seed: u64) -> Case {
+    let replicas: &[i64] = if seed % 4 < 2 { &[1] } else { &[1, 1] };
+    let events = [
+        (10, Rollout("v2")),
+        (seconds, Image("v1", Some(fault(seed)))),
+        (0, CrashOn(0)),
+    ];
+    let mut experiment = recommended(plain(seed, replicas, 0, &events));
+    experiment.has_quota = seed % 8 >= 4;
+    // The old group fails two starts, and then each role loads in turn. Two roles can first split
+    // the free capacity until their scheduling deadline.
+    let loads = (2 + replicas.len() as u64) * LOAD_SECONDS;
+    let split = (replicas.len() as u64 - 1) * experiment.scheduling_deadline().unwrap();
+    experiment.with_policies().check(move |world: &World| {
+        let down = Outcome::of(world, &experiment).down_seconds;
+        at_most("seconds down", down, loads + split)?;
+        last_image_serves(world, &experiment)
+    })
 }
 
 /// The user applies a template that names a missing ServiceAccount, and more replicas with it.

@@ -251,6 +251,27 @@ fn ds_claims_after_a_rollout() -> Vec<Scenario> {
             .named("ds_claims_of_a_rolled_back_revision_are_deleted"),
         one_revision(failed_rollout().then([images("v2")]))
             .named("ds_claims_of_a_failed_revision_are_deleted_after_its_fix"),
+        Scenario::seeded(
+            "claims_of_an_abandoned_revision_are_deleted_during_the_rollout",
+            [6, 24],
+            move |seed| {
+                // The first revision keeps its four claims, and each surge group has two.
+                let (when_deleted, when_scaled, expected) = [
+                    ("Delete", "Retain", 6),
+                    ("Delete", "Delete", 6),
+                    ("Retain", "Delete", 8),
+                ][seed as usize % 3];
+                let manifest = ds_with_claims(when_deleted, when_scaled, 1);
+                let mut third = manifest.clone();
+                let pod = &mut third["spec"]["roles"][0]["spec"]["leaderWorkerTemplate"]["workerTemplate"];
+                pod["spec"]["containers"][0] = json!({"name": "other", "image": BROKEN});
+                running(manifest)
+                    .then([images(BROKEN), Wait(120), apply(third), Wait(120), Stop])
+                    .check(claims(expected))
+                    .check(running_pods_keep_their_claims)
+                    .seed(seed)
+            },
+        ),
         Scenario::random("ds_claims_with_a_rollback_at_any_time", SEEDS, move |rng| {
             running(deleting(1))
                 .then([images("v2"), Wait(rng.u64(..30)), images("v1")])

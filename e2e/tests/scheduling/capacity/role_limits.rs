@@ -41,6 +41,7 @@ enum Case {
     HungPrefillOnSharedNode,
     /// The only node has this many GPUs.
     DeadPrefill(u32),
+    RaisedLimits,
     FullQueue,
     UnreadyInstall,
     MistypedInstall,
@@ -58,6 +59,7 @@ async fn rollout_stops_a_model_only_without_capacity_and_if_no_role_forbids_it()
         (Model::LlmD, Case::HungPrefillOnSharedNode),
         (Model::LlmD, Case::DeadPrefill(5)),
         (Model::LlmD, Case::DeadPrefill(8)),
+        (Model::LlmD, Case::RaisedLimits),
         (Model::LlmD, Case::UnreadyInstall),
         (Model::LlmD, Case::MistypedInstall),
         (Model::DefaultLimits, Case::FreeNodes),
@@ -84,9 +86,8 @@ async fn rollout_stops_a_model_only_without_capacity_and_if_no_role_forbids_it()
                 hung_prefill_releases_capacity_for_its_replacement(run).await
             }
             Case::HungPrefillOnSharedNode => decode_gets_the_free_capacity_first(run).await,
-            Case::DeadPrefill(gpus) => {
-                fix_of_a_dead_prefill_waits_for_the_printed_command(run, gpus).await
-            }
+            Case::DeadPrefill(gpus) => fix_of_a_dead_prefill_gets_the_capacity(run, gpus).await,
+            Case::RaisedLimits => finishes_after_the_printed_command(run).await,
             Case::FullQueue => finishes_in_a_full_queue(run).await,
             Case::UnreadyInstall | Case::MistypedInstall => {
                 corrected_install_starts_at_once(run, case).await
@@ -279,12 +280,21 @@ async fn decode_gets_the_free_capacity_first(run: Run<'_>) -> Result<()> {
     run.roll_out(NEW).await.map(drop)
 }
 
+/// The node is full, so the old revision serves until the user raises the limits.
+async fn finishes_after_the_printed_command(run: Run<'_>) -> Result<()> {
+    let ctx = run.ctx;
+    ctx.add_gpu_nodes("a", 1, 5).await?;
+    run.roll_out(OLD).await?;
+    ctx.apply(run.set(NEW)).await?;
+    sleep(OVER_A_MINUTE).await;
+    old_pod(ctx, "decode")?;
+    ctx.raise_max_unavailable_as_printed("dset/llm").await?;
+    wait_for_only(ctx, NEW, run.groups()).await
+}
+
 /// The old image is gone when prefill restarts. The new decode fits only in place of the old one,
-/// which has `maxUnavailable: 0`.
-async fn fix_of_a_dead_prefill_waits_for_the_printed_command(
-    run: Run<'_>,
-    gpus: u32,
-) -> Result<()> {
+/// whose `maxUnavailable: 0` protects nothing that serves.
+async fn fix_of_a_dead_prefill_gets_the_capacity(run: Run<'_>, gpus: u32) -> Result<()> {
     let (ctx, old) = (run.ctx, Cell::new(Start::Loads));
     let scenario = async {
         ctx.add_gpu_nodes("a", 1, gpus).await?;
@@ -302,8 +312,6 @@ async fn fix_of_a_dead_prefill_waits_for_the_printed_command(
         ctx.wait_for_steady_state().await?;
         ctx.apply(run.set(NEW)).await?;
         sleep(OVER_A_MINUTE).await;
-        old_pod(ctx, "decode")?;
-        ctx.raise_max_unavailable_as_printed("dset/llm").await?;
         wait_for_only(ctx, NEW, run.groups()).await
     };
     run_kubelets(ctx, |_| old.get(), scenario).await

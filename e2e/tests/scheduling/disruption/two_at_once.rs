@@ -397,8 +397,7 @@ async fn old_revision_scales_beside_a_mistyped_tag() -> Result<()> {
     .await
 }
 
-/// A LeaderWorkerSet rolls out the corrected template by itself. The roles of a DisaggregatedSet
-/// keep their limits until the user raises them.
+/// Nothing serves, so the corrected template gets the capacity although `maxUnavailable` is 0.
 #[tokio::test]
 async fn fix_of_a_failing_revision_serves_on_a_full_pool() -> Result<()> {
     let starts = [Start::LacksImage, Start::Crashes];
@@ -414,18 +413,6 @@ async fn fix_of_a_failing_revision_serves_on_a_full_pool() -> Result<()> {
             return model.wait_until_available_with(NEW).await;
         }
         sleep(Duration::from_secs(80)).await;
-        model.old_leader("decode")?;
-        let started = {
-            let state = model.ctx.state();
-            let pods = state.versions(Kind::Pod);
-            let leaders = pods.filter(|it| is_new(it) && it.is_leader() && it.is("PodScheduled"));
-            BTreeSet::from_iter(leaders.map(Object::uid)).len()
-        };
-        ensure!(started <= 4, "{started} groups of the fix have had a node");
-        model
-            .ctx
-            .raise_max_unavailable_as_printed(model.name())
-            .await?;
         wait_for_only(model.ctx, NEW, model.pods()).await
     })
     .await

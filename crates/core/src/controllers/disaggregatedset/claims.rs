@@ -6,7 +6,8 @@
 //! them after the child is deleted.
 //!
 //! A rollout keeps the claims of the revision that it replaces for a rollback, unless both rules are
-//! `Delete`. Under `whenDeleted: Delete`, it deletes those that earlier rollouts have kept.
+//! `Delete`. Under `whenDeleted: Delete`, it deletes those that earlier rollouts have kept, and
+//! those of a revision that was abandoned before it served.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -29,8 +30,10 @@ pub struct DsClaims {
     owners: BTreeSet<Arc<str>>,
     /// The claims that the set owns although their role's `whenDeleted` is `Retain`.
     wrongly_owned: Vec<Arc<VolumeClaim>>,
-    /// The children that have a claim under `whenDeleted: Delete`.
-    with_owned_claims: BTreeSet<Arc<str>>,
+    /// For each child's name, its claims that the set owns because of `whenDeleted: Delete`.
+    owned: BTreeMap<Arc<str>, Vec<Arc<VolumeClaim>>>,
+    /// Whether the feature gate `ClaimDeletion` is off.
+    is_deletion_disabled: bool,
     /// For each child's name, the claims to delete once a completed rollout has replaced that
     /// child.
     deleted_after_rollout: BTreeMap<Arc<str>, Vec<Arc<VolumeClaim>>>,
@@ -63,13 +66,14 @@ impl DsClaims {
                 RetentionPolicy::for_role(ds, claim.meta.label(ds_label::ROLE))
                     .is_some_and(|it| !it.when_deleted)
             });
-        let with_owned_claims = children
-            .list
-            .iter()
-            .filter(|child| cache.claims_of(child.lws.key()).any(|it| is_owned(&it)));
+        let owned = children.list.iter().map(|child| {
+            let claims = cache.claims_of(child.lws.key()).filter(is_owned);
+            (child.name().clone(), claims.cloned().collect())
+        });
+        let is_deletion_disabled = cache.capabilities().disabled.claim_deletion;
         let deletable = |child| {
             let mut claims = deletable_claims(ds, child, cache);
-            if !cache.capabilities().disabled.claim_deletion {
+            if !is_deletion_disabled {
                 let kept = kept_earlier(ds, child, &retained);
                 claims.extend(
                     kept.filter(|it| state::is_deleted_when_replaced(&it.meta, &ds.meta))
@@ -80,7 +84,8 @@ impl DsClaims {
         };
         Self {
             wrongly_owned: wrongly_owned.cloned().collect(),
-            with_owned_claims: with_owned_claims.map(|it| it.name().clone()).collect(),
+            owned: owned.collect(),
+            is_deletion_disabled,
             owners: owners.map(|child| child.name().clone()).collect(),
             deleted_after_rollout: children
                 .list
@@ -97,10 +102,29 @@ impl DsClaims {
         claims.map_or(&[], Vec::as_slice)
     }
 
+    /// Returns the claims to delete if the revision of `child` was abandoned before it served. A
+    /// rollback has no use for them, and they may occupy the quota that the next revision needs.
+    // Test: `claims_of_an_abandoned_revision_are_deleted_during_the_rollout`.
+    pub(super) fn deleted_if_abandoned(&self, ds: &Ds, child: &DsChild) -> Vec<Arc<VolumeClaim>> {
+        let deletes = RetentionPolicy::for_role(ds, child.role()).is_some_and(|it| it.when_deleted);
+        if !deletes || self.is_deletion_disabled {
+            return Vec::new();
+        }
+        let claims = self.owned.get(child.name()).into_iter().flatten();
+        let deletable = claims.filter(|it| {
+            it.origin().is_some()
+                && !it.meta.is_terminating()
+                && state::is_deleted_when_replaced(&it.meta, &ds.meta)
+        });
+        deletable.cloned().collect()
+    }
+
     /// Returns whether the retired `child` stays until its rollout has finished. Only then are claims
     /// deleted, and the child tells its own from those of earlier revisions.
     pub(super) fn await_rollout(&self, child: &DsChild) -> bool {
-        self.with_owned_claims.contains(child.name())
+        self.owned
+            .get(child.name())
+            .is_some_and(|it| !it.is_empty())
             || !self.deleted_after_rollout(child).is_empty()
     }
 

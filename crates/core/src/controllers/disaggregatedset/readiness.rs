@@ -18,7 +18,9 @@ use super::planner::LeaderOnlyReadyGroups;
 use crate::cache::Cache;
 use crate::model::numbers::{count, unsigned};
 use crate::model::{Health, Lws, Placement, Pod};
-use crate::policies::capacity::{CapacityDemand, Pool, Shortages, UnscheduledRole, cannot_serve};
+use crate::policies::capacity::{
+    CapacityDemand, FailedRevision, Pool, Shortages, UnscheduledRole, cannot_serve,
+};
 
 /// The groups of one child LeaderWorkerSet, as read from its cached pods.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -48,6 +50,8 @@ pub struct Observation {
     /// for example because an image is missing. A rollout may scale such an old child down, so one
     /// failed image pull must not set this for a child that has served.
     pub cannot_serve: bool,
+    /// Set if the child is failing while nothing serves.
+    pub failed: Option<FailedRevision>,
     /// When the last terminating pod will count as [stuck](Cache::stuck_at), if it has not exited
     /// by then.
     pub terminating_until: Option<Timestamp>,
@@ -177,6 +181,7 @@ pub fn observe(child: &Lws, cache: &Cache) -> Result<Observation, String> {
         && child.status.observed_generation >= child.meta.generation
         && workload.has_observed_replicas(replicas);
     let shortages = Shortages::observe(child, cache);
+    let mut failing = child.status.failing_revisions.iter();
     let mut observation = Observation {
         is_observed,
         unschedulable_since: shortages.since(),
@@ -184,6 +189,7 @@ pub fn observe(child: &Lws, cache: &Cache) -> Result<Observation, String> {
         cannot_serve: !child.was_role_ever_available()
             && !groups.is_empty()
             && groups.iter().all(is_not_serving),
+        failed: failing.find_map(|it| FailedRevision::observe(child, &it.revision, cache)),
         terminating_until: cache
             .terminating_pods(child)
             .iter()

@@ -120,6 +120,42 @@ impl DsSnapshot {
             .filter(move |child| self.is_target(child) && child.slice < self.slices())
     }
 
+    /// Checks whether a role of the current revision is failing.
+    pub(super) fn is_target_failing(&self) -> bool {
+        self.target_children()
+            .any(|it| it.lws.role_failing_since().is_some())
+    }
+
+    /// Checks whether the revision of `child` was abandoned before it served in any slice: no group of
+    /// this role has ever been available, and the revision before it is still there.
+    ///
+    /// The ready roles of a first revision keep their limits, because a router may use them alone.
+    // Test: `one_broken_role`.
+    pub(super) fn has_never_served(&self, child: &DsChild) -> bool {
+        let mut children = self.children.list.iter();
+        let was_available = |it: &DsChild| {
+            (it.revision(), it.role()) == (child.revision(), child.role())
+                && (it.lws.was_role_ever_available()
+                    || self.observation(it).is_some_and(|it| it.ready() > 0))
+        };
+        let is_earlier = |it: &DsChild| {
+            !self.is_target(it)
+                && it.revision() != child.revision()
+                && it.lws.was_role_ever_available()
+        };
+        child.full_size() > 0
+            && !children.any(was_available)
+            && self.children.in_slice(child.slice).any(is_earlier)
+    }
+
+    /// Checks whether `child` belongs to an old revision of which some role [has never
+    /// served](Self::has_never_served).
+    pub(super) fn is_abandoned(&self, child: &DsChild) -> bool {
+        let mut roles = self.children.in_slice(child.slice);
+        !self.is_target(child)
+            && roles.any(|it| it.revision() == child.revision() && self.has_never_served(it))
+    }
+
     /// Returns the groups of a child, if they were read successfully.
     pub(super) fn observation(&self, child: &DsChild) -> Option<&Observation> {
         self.observations.get(child.name())?.as_ref().ok()

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use jiff::Timestamp;
 use lws_api::disaggregatedset::Role;
 use lws_api::progress::RolloutProgress;
 
@@ -113,7 +114,16 @@ fn observe_rollout(snapshot: &DsSnapshot, is_complete: bool) -> ObservedRollout 
         ready: sum_target(|child| child.lws.status.ready_replicas),
         available: sum_target(DsChild::available_replicas),
         is_complete,
+        old_failed_at: old_failed_at(snapshot),
     }
+}
+
+fn old_failed_at(snapshot: &DsSnapshot) -> Option<Timestamp> {
+    if snapshot.is_target_failing() {
+        return None;
+    }
+    let observed = snapshot.observations.values().flatten();
+    observed.filter_map(|it| Some(it.failed?.since)).max()
 }
 
 /// Returns the desired groups of all roles and slices. They are read from the spec and the scalers,

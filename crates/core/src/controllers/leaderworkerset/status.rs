@@ -211,6 +211,9 @@ fn track_progress(
     };
     rollout.is_complete |= summary.relies_on_surge_group;
     rollout.is_complete &= !status_input.has_old_template();
+    if !lws.is_failing(key) {
+        rollout.old_failed_at = snapshot.non_serving_groups.last_old_failure(key);
+    }
     let stored = stop::stored_progress(lws, key);
     let progress = rollout.track(stored.as_ref(), Some(deadline), timers.now)?;
     if summary.is_paused && progress.last_progress_time.is_some() {
@@ -238,6 +241,7 @@ fn desired_status(
     update.status.failing_revisions = snapshot.starts.failing_revisions(
         lws,
         &status_input.revision_key,
+        snapshot.applied_at(&status_input.revision_key),
         &update.status.recent_failures,
         timers,
     );
@@ -281,7 +285,7 @@ fn desired_status(
         summary,
         &status_input.revision_key,
         status,
-        timers.now,
+        timers,
     );
     let failed = failing_pods::new_failure_events(lws, &status.recent_failures);
     let facts = health::facts(snapshot, summary, status);

@@ -8,6 +8,7 @@ use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{ds_label, label};
 use lws_api::record::RolloutPhase;
 
+use super::outage::copy_of;
 use super::shortage::UnscheduledRole;
 use crate::cache::{Cache, RoleScope};
 use crate::model::numbers::{count, unsigned};
@@ -244,15 +245,15 @@ pub fn old_group_lacks_capacity_at(lws: &Lws, cache: &Cache) -> Option<Timestamp
             set.key() != lws.key()
                 || (protects_old_groups(set) && count(placed) < unsigned(set.spec.replicas()))
         };
-        // A crashing old revision that has given up its groups needs their capacity for another try.
+        // A failing old revision that has given up its groups needs their capacity for another try.
         // Test: `old_group_fails_two_starts_during_a_hang_on_a_full_pool`.
-        let has_yielded = set.status.ever_available_revisions.iter().any(|key| {
+        let awaits_retry = set.status.ever_available_revisions.iter().any(|key| {
             let mut leaders = cache.leaders_of(set.key());
-            set.is_crashing(key)
+            set.is_failing(key)
                 && !was_applied_after_failure(applied, set.failing_since(key))
                 && !leaders.any(|it| it.meta.label(label::REVISION) == key)
         });
-        if has_yielded
+        if awaits_retry
             || (set.exceeds_quota() && lacks_quota())
             || cache.unschedulable_groups(set).any(|it| is_old(it))
         {
@@ -333,15 +334,12 @@ pub fn has_served(lws: &Lws, key: &str, cache: &Cache) -> bool {
 
 /// Lists the roles that `child` needs in order to serve: the LeaderWorkerSets with its slice and
 /// revision. Omits roles that are meant to have no replicas.
-pub(crate) fn required_roles<'a>(
+pub(super) fn required_roles<'a>(
     child: &'a Lws,
     cache: &'a Cache,
 ) -> impl Iterator<Item = &'a Lws> {
-    cache.peers_of(child).filter(move |it| {
-        has_same_label(ds_label::SLICE, it, child)
-            && has_same_label(ds_label::REVISION, it, child)
-            && it.full_size() > 0
-    })
+    let peers = cache.peers_of(child);
+    peers.filter(move |it| copy_of(it) == copy_of(child) && it.full_size() > 0)
 }
 
 fn has_same_label(key: &str, one: &Lws, other: &Lws) -> bool {

@@ -206,10 +206,21 @@ async fn finished_rollout_deletes_the_old_claims_of_a_role_whose_rules_are_both_
         let first = claims("deletes", 2).await?;
         let first_kept = claims("keeps", 2).await?;
 
-        // A rollback deletes the claims of the revision that never became ready.
-        ctx.replace_ds_spec(ds.clone().manual_readiness()).await?;
+        // The claims of a revision that never became ready go once another update replaces it.
+        let unready = ds.clone().manual_readiness();
+        ctx.replace_ds_spec(unready.clone()).await?;
         claims("deletes", 4).await?;
-        claims("keeps", 4).await?;
+        let mut abandoned = claims("keeps", 4).await?;
+        abandoned.retain(|uid| !first_kept.contains(uid));
+        ctx.replace_ds_spec(unready.image("nginx:1.29")).await?;
+        wait_for("the abandoned claims are gone", async || {
+            let kept = claims("keeps", 4).await?;
+            Ok(abandoned.iter().all(|uid| !kept.contains(uid)))
+        })
+        .await?;
+
+        // A rollback deletes such claims only if both rules are `Delete`.
+        claims("deletes", 4).await?;
         ctx.replace_ds_spec(ds.clone()).await?;
         assert_eq!(claims("deletes", 2).await?, first);
 

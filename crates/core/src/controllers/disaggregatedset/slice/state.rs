@@ -107,7 +107,7 @@ pub struct ChildSummary {
     /// Whether pods are unschedulable, and could use none of the old revisions' nodes or quota.
     pub fits_no_old_node: bool,
     /// Whether this old role keeps its revision from ever serving: it has never had an available
-    /// group, or it crashes at every start while its successor is available.
+    /// group, or it is failing while its successor is available.
     pub is_abandoned: bool,
     /// Whether a pod is terminating and is expected to exit soon.
     pub has_exiting_pod: bool,

@@ -86,9 +86,7 @@ impl<'a> DsWrites<'a> {
                         emits_event,
                     } => self.sync_sub_roles(child, step, *emits_event, &mut slice),
                     SliceAction::Delete { child } => {
-                        if decision.plan.verdict == SliceVerdict::Complete {
-                            self.delete_replaced_claims(child, &mut slice);
-                        }
+                        self.delete_claims(child, decision.plan.verdict, &mut slice);
                         self.remove_retired(child, &mut slice);
                     }
                 }
@@ -230,27 +228,44 @@ impl<'a> DsWrites<'a> {
         }
     }
 
-    /// Deletes the PVCs of an old child after a completed rollout. This must precede the child's
-    /// deletion, because a failed PVC deletion is retried only while the child exists.
+    /// Deletes the PVCs of an old child that was abandoned, or whose rollout has completed. This must
+    /// precede the child's deletion, because a failed PVC deletion is retried only while the child
+    /// exists.
     // Test: `claims_are_deleted_after_checks_of_the_cache_and_before_their_child`.
-    fn delete_replaced_claims(&mut self, name: &str, slice: &mut SliceWrites<'a, '_>) {
+    fn delete_claims(
+        &mut self,
+        name: &str,
+        verdict: SliceVerdict,
+        slice: &mut SliceWrites<'a, '_>,
+    ) {
         let Some(child) = slice.by_name.get(name).copied() else {
             return;
         };
-        let claims = self.snapshot.claims.deleted_after_rollout(child);
+        let mut claims = BTreeMap::new();
+        if self.snapshot.is_abandoned(child) {
+            let cause = "its revision was replaced before it served, and whenDeleted is Delete";
+            for claim in self.snapshot.claims.deleted_if_abandoned(self.ds(), child) {
+                claims.insert(claim.meta.key.clone(), (claim, cause));
+            }
+        }
+        if verdict == SliceVerdict::Complete {
+            let cause = "a finished rollout has replaced its revision, and whenDeleted is Delete";
+            for claim in self.snapshot.claims.deleted_after_rollout(child) {
+                claims.insert(claim.meta.key.clone(), (claim.clone(), cause));
+            }
+        }
         if !claims.is_empty() {
             // Before deleting PVCs, verify that the cached child is up to date. If it was orphaned
             // or scaled up again, it still needs them.
             slice.push(check_owner(Kind::LeaderWorkerSet, &child.lws.meta));
         }
-        for claim in claims {
+        for (claim, cause) in claims.into_values() {
             let intent = Intent::delete_unchanged(Kind::PersistentVolumeClaim, &claim.meta);
-            let cause = "a finished rollout has replaced its revision, and whenDeleted is Delete";
             let step = Step::new(Reason::ClaimReplaced, intent);
             slice.push(step.report_deletion(self.ds(), "ClaimDeleted", cause));
         }
         let left = self.snapshot.claims.count_left(self.ds(), child);
-        if left > 0 {
+        if verdict == SliceVerdict::Complete && left > 0 {
             self.plan
                 .events
                 .push(events::claims_kept(self.ds(), child, left));

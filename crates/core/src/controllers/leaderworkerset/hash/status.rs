@@ -109,6 +109,7 @@ pub(crate) fn observed_rollout(
         ready: count(ready).saturating_sub(superseded),
         available: count(available).saturating_sub(superseded),
         is_complete: summary.is_update_done,
+        ..ObservedRollout::default()
     }
 }
 

@@ -126,7 +126,7 @@ pub(crate) fn sts_state(
     timers: &Timers,
 ) -> StsState {
     let workload = LeaderWorkload::from(sts);
-    let may_replace = !snapshot.lets_old_groups_restart(revision_key);
+    let may_replace = !snapshot.lets_old_groups_restart(revision_key, timers);
     StsState {
         replicas: unsigned(sts.replicas),
         partition: unsigned(effective_partition(sts)),
@@ -148,9 +148,11 @@ pub(crate) fn sts_state(
                 .non_serving_groups
                 .may_all_recover(revision_key, timers),
         old_groups_cannot_serve: may_replace
-            && snapshot
-                .non_serving_groups
-                .are_all_down_for_good(revision_key, limits.desired_replicas),
+            && snapshot.non_serving_groups.are_all_down_for_good(
+                revision_key,
+                limits.desired_replicas,
+                timers,
+            ),
         rejects_old_leaders: rejects_old_leaders(snapshot, sts, revision_key),
         is_rollback: snapshot.rollback(revision_key).is_rollback,
     }
@@ -164,12 +166,14 @@ pub(crate) fn sts_state(
 // Test: `surge_lacks_capacity_only_if_its_new_groups_lack_nodes_or_quota`.
 fn surge_lacks_capacity(snapshot: &LwsSnapshot, limits: RolloutLimits, revision_key: &str) -> bool {
     let shortages = &snapshot.shortages;
-    // A missing ResourceClaim can mean a mistyped ResourceClaimTemplate name rather than a lack of
-    // quota. If another revision has been available, assume a typo, so that its groups are not
-    // replaced by a broken template.
-    // Test: `missing_claim_of_the_surge_replaces_no_revision_that_has_been_available`.
+    // A template that selects no node can have a mistyped selector, and a missing ResourceClaim can mean a
+    // mistyped template name. If another revision has been available, assume a typo, so that its
+    // groups are not replaced by a broken template.
+    // Tests: `mistyped_selector_while_the_old_group_restarts`,
+    // `missing_claim_of_the_surge_replaces_no_revision_that_has_been_available`.
     let may_be_mistyped = |shortage: &Shortage| {
-        shortage.members.pods().any(Pod::lacks_claim)
+        (snapshot.non_serving_groups.selects_no_node
+            || shortage.members.pods().any(Pod::lacks_claim))
             && was_other_revision_available(snapshot, revision_key)
     };
     let lacks_capacity = |leader: &Pod| shortages.of(leader).is_some_and(|it| !may_be_mistyped(it));

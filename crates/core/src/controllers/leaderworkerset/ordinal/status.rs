@@ -92,6 +92,7 @@ pub(crate) fn observed_rollout(
         ready: count_below(replicas, |group| group.is_updated && group.is_ready),
         available: count_below(replicas, is_done),
         is_complete: count_below(desired, is_done) >= desired.saturating_sub(partition),
+        ..ObservedRollout::default()
     }
 }
 

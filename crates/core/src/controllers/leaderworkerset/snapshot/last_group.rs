@@ -12,7 +12,7 @@ use crate::cache::Cache;
 use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::model::numbers::unsigned;
 use crate::model::{Group, GroupView, Lws, Placement, Pod};
-use crate::policies::capacity::{CapacityDemand, Shortages, required_roles};
+use crate::policies::capacity::{CapacityDemand, Shortages, copy_of, serving_copies};
 use crate::policies::disruption::surge_evictions::eviction_surge_of;
 
 /// The facts that decide whether the last serving group stays. Empty if no group serves.
@@ -21,10 +21,18 @@ pub struct LastGroup {
     is_serving: bool,
     /// The revision that can start no group unless a serving group stops.
     blocked_revision: Option<String>,
-    /// The lowest index of a ready Ordinal group, if a scale-down would remove every ready group.
-    removed_index: Option<u32>,
-    /// Whether the set runs surge groups that replace evicted groups.
-    has_replacements: bool,
+    /// How the last serving Ordinal group outlasts a scale-down that would remove it.
+    scale_down: Option<KeptReplicas>,
+}
+
+/// The replicas that a StatefulSet needs in order to keep its lowest ready index.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum KeptReplicas {
+    /// The group stays like the surge group of a rollout, until a desired group is ready.
+    AsRolloutSurge(u32),
+    /// The set is replacing evicted groups, so the rollout limits do not apply to the indexes above
+    /// `spec.replicas`.
+    BesideReplacements(u32),
 }
 
 impl LastGroup {
@@ -45,17 +53,18 @@ impl LastGroup {
         Self {
             is_serving: true,
             blocked_revision: is_blocked.then(|| revision.to_owned()),
-            removed_index: removed_index(lws, &own, cache),
-            has_replacements: eviction_surge_of(lws, cache) > 0,
+            scale_down: kept_replicas(lws, &own, cache),
         }
     }
 
     /// Returns the replicas that keep the last serving group of a set that is replacing evicted
-    /// groups. The rollout limits do not apply to the indexes above `spec.replicas` of such a set.
+    /// groups.
     // Test: `scale_down_during_a_surge_eviction`.
     pub(crate) fn replicas_with_replacements(&self) -> u32 {
-        let index = self.removed_index.filter(|_| self.has_replacements);
-        index.map_or(0, |index| index.saturating_add(1))
+        match self.scale_down {
+            Some(KeptReplicas::BesideReplacements(replicas)) => replicas,
+            Some(KeptReplicas::AsRolloutSurge(_)) | None => 0,
+        }
     }
 
     /// Returns `limits`, changed so that one group keeps serving if it must. `revision` is the one
@@ -69,11 +78,8 @@ impl LastGroup {
         if limits.desired_replicas > limits.max_unavailable {
             limits.min_serving = 1;
         }
-        // The group stays like the surge group of a rollout, until a desired group is ready.
-        if let Some(index) = self.removed_index.filter(|_| !self.has_replacements) {
-            let surge = index
-                .saturating_add(1)
-                .saturating_sub(limits.desired_replicas);
+        if let Some(KeptReplicas::AsRolloutSurge(replicas)) = self.scale_down {
+            let surge = replicas.saturating_sub(limits.desired_replicas);
             limits.max_surge = limits.max_surge.max(surge);
             limits.min_serving = 1;
         }
@@ -124,7 +130,8 @@ fn is_blocked(
             .any(|it| is_current(it) && it.placement(lws) == Placement::Queued)
 }
 
-fn removed_index(lws: &Lws, leaders: &[&Arc<Pod>], cache: &Cache) -> Option<u32> {
+/// Returns `None` unless a scale-down would remove every ready group of an Ordinal set.
+fn kept_replicas(lws: &Lws, leaders: &[&Arc<Pod>], cache: &Cache) -> Option<KeptReplicas> {
     let (desired, running) = (lws.spec.replicas(), cache.stateful_set(lws.key())?.replicas);
     if lws.spec.group_identity() == GroupIdentity::Hash
         || !(1..running).contains(&desired)
@@ -136,9 +143,13 @@ fn removed_index(lws: &Lws, leaders: &[&Arc<Pod>], cache: &Cache) -> Option<u32>
         .iter()
         .filter(|it| may_serve(it) && cache.is_group_ready(it));
     let lowest = ready.filter_map(|it| it.meta.group_index()).min()?;
-    (unsigned(desired)..unsigned(running))
-        .contains(&lowest)
-        .then_some(lowest)
+    if !(unsigned(desired)..unsigned(running)).contains(&lowest) {
+        None
+    } else if eviction_surge_of(lws, cache) > 0 {
+        Some(KeptReplicas::BesideReplacements(lowest + 1))
+    } else {
+        Some(KeptReplicas::AsRolloutSurge(lowest + 1))
+    }
 }
 
 /// Returns whether the model needs the groups of `lws`. While a DisaggregatedSet has several
@@ -146,12 +157,10 @@ fn removed_index(lws: &Lws, leaders: &[&Arc<Pod>], cache: &Cache) -> Option<u32>
 // Test: `scale_down_during_a_rollout_of_roles`.
 fn is_needed_to_serve(lws: &Lws, cache: &Cache) -> bool {
     let revision = lws.meta.label(ds_label::REVISION);
-    let serves = |set: &Lws| {
-        set.full_size() > 0 && required_roles(set, cache).all(|it| it.status.ready_replicas > 0)
-    };
-    let mut others = cache
-        .peers_of(lws)
-        .filter(|it| it.meta.label(ds_label::REVISION) != revision)
-        .peekable();
-    others.peek().is_none() || (serves(lws) && !others.any(serves))
+    let is_other = |it: &Lws| it.meta.label(ds_label::REVISION) != revision;
+    if !cache.peers_of(lws).any(is_other) {
+        return true;
+    }
+    let serving = serving_copies(lws, cache);
+    serving.contains(&copy_of(lws)) && serving.iter().all(|(_, it)| *it == revision)
 }

@@ -1,7 +1,7 @@
 //! Finds the groups that a rollout may delete because they [cannot
 //! serve](crate::policies::capacity::cannot_serve).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use jiff::Timestamp;
@@ -11,15 +11,19 @@ use crate::cache::Cache;
 use crate::model::Timers;
 use crate::model::numbers::count;
 use crate::model::{Cause, Lws, Pod, recovery};
-use crate::policies::capacity::{CapacityDemand, NonServingGroup, Shortages};
+use crate::policies::capacity::{CapacityDemand, FailedRevision, NonServingGroup, Pool, Shortages};
 
 /// The unready groups of a LeaderWorkerSet that occupy capacity. Empty unless some pod of the set
 /// cannot start or lacks capacity, or a revision is failing.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct NonServingGroups {
     groups: Vec<RetirementCandidate>,
-    /// Whether no leader is Ready, and all groups belong to a revision that crashes at every start.
-    are_all_crashing: bool,
+    /// The revisions that are failing while nothing serves.
+    failed: BTreeMap<String, FailedRevision>,
+    /// Whether groups are unschedulable, and a template of the spec selects no node.
+    pub(crate) selects_no_node: bool,
+    /// The revisions of the leaders, and that of their StatefulSet or Deployment.
+    revisions: BTreeSet<String>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -27,7 +31,7 @@ struct RetirementCandidate {
     leader: Arc<Pod>,
     /// Whether the group [cannot serve](crate::policies::capacity::cannot_serve), for example
     /// because of a bad image, and its leader is not Ready.
-    is_down_for_good: bool,
+    cannot_serve: bool,
     /// Whether a group of the current revision waits for capacity that this group occupies.
     occupies_needed_capacity: bool,
     /// If the group has only just become unready, the time until which a rollout expects it to
@@ -64,16 +68,21 @@ impl NonServingGroups {
         } else {
             CapacityDemand::new(&waiting, &lws.spec.leader_worker_template, lws, cache)
         };
-        // Limits protect only what serves. So while nothing does, a revision that crashes at every
-        // start yields to a newer one, even if it has served before.
-        // Test: `fix_gets_the_quota_of_a_revision_that_always_crashes`.
-        let leaders = || cache.leaders_of(lws.key());
-        let is_down = !leaders().any(|leader| leader.ready);
-        let is_crashing =
-            |leader: &Pod| is_down && lws.is_crashing(leader.meta.label(label::REVISION));
+        let failed = lws.status.failing_revisions.iter().filter_map(|it| {
+            let failed = FailedRevision::observe(lws, &it.revision, cache)?;
+            Some((it.revision.clone(), failed))
+        });
+        let template = &lws.spec.leader_worker_template;
+        let selects_no_node = demand != CapacityDemand::default()
+            && !demand.is_unknown
+            && [template.leader_template(), &template.worker_template]
+                .into_iter()
+                .any(|it| Pool::of_template(it, lws, cache).is_empty());
+        let leaders = cache.leaders_of(lws.key());
+        let mut revisions = BTreeSet::from_iter(leaders.map(|it| it.meta.label(label::REVISION)));
+        revisions.insert(revision);
         let entries = groups.into_iter().map(|group| RetirementCandidate {
-            is_down_for_good: (group.cannot_serve && !group.members.leader.ready)
-                || is_crashing(&group.members.leader),
+            cannot_serve: group.cannot_serve && !group.members.leader.ready,
             occupies_needed_capacity: demand.could_use(&group.members),
             newly_unready_until: recovery::rollout_deadline(
                 &group.members.leader,
@@ -83,21 +92,48 @@ impl NonServingGroups {
         });
         Self {
             groups: entries.collect(),
-            are_all_crashing: is_down
-                && lws.is_crashing(revision)
-                && leaders().all(|it| is_crashing(it)),
+            failed: failed.collect(),
+            selects_no_node,
+            revisions: revisions.into_iter().map(str::to_owned).collect(),
         }
+    }
+
+    /// Returns whether `revision` [has failed](FailedRevision), and must release its capacity.
+    pub(crate) fn releases_capacity(&self, revision: &str, timers: &Timers) -> bool {
+        let failed = self.failed.get(revision);
+        failed.is_some_and(|it| it.must_release_capacity(timers))
+    }
+
+    /// Returns the latest time at which a revision other than `revision` [failed](FailedRevision).
+    pub(crate) fn last_old_failure(&self, revision: &str) -> Option<Timestamp> {
+        let old = self.failed.iter().filter(|(key, _)| *key != revision);
+        old.map(|(_, it)| it.since).max()
+    }
+
+    fn is_down_for_good(&self, group: &RetirementCandidate, timers: &Timers) -> bool {
+        group.cannot_serve
+            || self.releases_capacity(group.leader.meta.label(label::REVISION), timers)
     }
 
     /// Returns whether there are unready old groups below the index `desired`, and each of them is
     /// unable to serve and has an unready leader. A group is old if its revision is not `revision`.
-    pub(crate) fn are_all_down_for_good(&self, revision: &str, desired: u32) -> bool {
+    pub(crate) fn are_all_down_for_good(
+        &self,
+        revision: &str,
+        desired: u32,
+        timers: &Timers,
+    ) -> bool {
         let is_desired =
             |group: &&RetirementCandidate| group.leader.meta.group_index() < Some(desired);
         let mut groups = self.old(revision).filter(is_desired).peekable();
         // Between two starts, a crashing group may have no pods.
-        (groups.peek().is_some() || self.are_all_crashing)
-            && groups.all(|group| group.is_down_for_good)
+        let are_all_failing = !self.revisions.is_empty()
+            && self
+                .revisions
+                .iter()
+                .all(|it| self.releases_capacity(it, timers));
+        (groups.peek().is_some() || are_all_failing)
+            && groups.all(|group| self.is_down_for_good(group, timers))
     }
 
     /// Returns whether old groups with an unready leader exist, and all of them became unready so
@@ -129,7 +165,7 @@ impl NonServingGroups {
         };
         self.old(revision)
             .filter(move |it| {
-                it.occupies_needed_capacity && (it.is_down_for_good || stays_down(it))
+                it.occupies_needed_capacity && (self.is_down_for_good(it, timers) || stays_down(it))
             })
             .map(|group| &*group.leader)
     }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::failure::{FailingRevision, RecentFailure};
 use lws_api::leaderworkerset::LeaderWorkerSetStatus;
@@ -12,7 +11,7 @@ use super::summary::StatusSummary;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::leaderworkerset::steps::report_problem;
 use crate::model::state::recent_failures::describe;
-use crate::model::{EVICTED, Lws, is_voluntary_disruption};
+use crate::model::{EVICTED, Lws, Timers, is_voluntary_disruption};
 use crate::plan::events::{Action, Event, GROUP_FAILED};
 use crate::status::conditions::{
     ConditionDetail, PODS_FAILING, RESTART_TO_REPLACE, SURGE_EVICTION, availability, find,
@@ -25,7 +24,7 @@ pub(super) fn report(
     summary: &StatusSummary,
     revision_key: &str,
     status: &mut LeaderWorkerSetStatus,
-    now: Timestamp,
+    timers: &Timers,
 ) -> Option<Event> {
     let (lws, conditions) = (&*snapshot.lws, &mut status.conditions);
     let detail = match summary.current(summary.causes.container.as_ref()) {
@@ -41,7 +40,13 @@ pub(super) fn report(
             conditions,
         ),
     };
-    let failing = failing_revision(snapshot, summary, revision_key, &status.failing_revisions);
+    let failing = failing_revision(
+        snapshot,
+        summary,
+        revision_key,
+        &status.failing_revisions,
+        timers,
+    );
     let detail = match (detail, failing) {
         // Add the advice to fix or undo the revision only if there is an earlier revision to return
         // to.
@@ -56,7 +61,14 @@ pub(super) fn report(
         }
         (cause, _) => cause,
     };
-    report_problem(lws, PODS_FAILING, Action::Wait, detail, conditions, now)
+    report_problem(
+        lws,
+        PODS_FAILING,
+        Action::Wait,
+        detail,
+        conditions,
+        timers.now,
+    )
 }
 
 /// Returns the failing revision to report, with advice for the user. It is one of:
@@ -68,6 +80,7 @@ fn failing_revision<'a>(
     summary: &StatusSummary,
     key: &str,
     failing: &'a [FailingRevision],
+    timers: &Timers,
 ) -> Option<(&'a FailingRevision, String)> {
     let lws = &snapshot.lws;
     let may_be_reclaimed = lws.spec.scheduling_deadline().is_some() || snapshot.stable.is_some();
@@ -84,7 +97,8 @@ fn failing_revision<'a>(
     let old = failing.iter().find(|it| it.revision != key)?;
     let mut leaders = snapshot.leaders.iter();
     let is_down = leaders.any(|it| !it.ready && it.meta.label(label::REVISION) == old.revision);
-    if !is_down || summary.unschedulable.is_none() || !snapshot.lets_old_groups_restart(key) {
+    if !is_down || summary.unschedulable.is_none() || !snapshot.lets_old_groups_restart(key, timers)
+    {
         return None;
     }
     Some((old, RESTART_TO_REPLACE.to_owned()))

@@ -99,6 +99,7 @@ fn is_new_failing(snapshot: &LwsSnapshot, second: i64) -> bool {
     let failing = snapshot.starts.failing_revisions(
         &snapshot.lws,
         "new",
+        snapshot.applied_at("new"),
         &snapshot.failures,
         &Timers::new(at(second)),
     );
@@ -269,22 +270,23 @@ fn hung_group_releases_its_nodes_unless_the_old_revision_failed_first() {
 }
 
 #[test]
-fn loading_group_of_a_crashing_revision_yields_only_while_nothing_serves() {
-    for (reason, groups, expected) in [
-        ("CrashLoop", "old:loading new:unschedulable", true),
-        (
-            "CrashLoop",
-            "old:loading old:ready new:unschedulable",
-            false,
-        ),
-        ("ImagePullError", "old:loading new:unschedulable", false),
+fn failing_revision_releases_its_capacity_after_a_minute_in_which_nothing_serves() {
+    let (down, serving) = (
+        "old:loading new:unschedulable",
+        "old:loading old:ready new:unschedulable",
+    );
+    for (reason, since, groups, expected) in [
+        ("CrashLoop", -60, down, true),
+        ("ImagePullError", -60, down, true),
+        ("ImagePullError", -59, down, false),
+        ("CrashLoop", -60, serving, false),
     ] {
-        let set = set(json!([entry("old", reason, -1)]));
+        let set = set(json!([entry("old", reason, since)]));
         let observed = observed(set, groups).non_serving_groups;
         assert_eq!(
-            observed.are_all_down_for_good("new", 1),
+            observed.are_all_down_for_good("new", 1, &Timers::new(NOW)),
             expected,
-            "{reason}, {groups}"
+            "{reason} since {since}, {groups}"
         );
     }
 }
@@ -292,15 +294,14 @@ fn loading_group_of_a_crashing_revision_yields_only_while_nothing_serves() {
 #[test]
 fn old_group_that_goes_down_during_a_rollout_keeps_its_revision() {
     let failing = |revision, since| set(json!([entry(revision, "CrashLoop", since)]));
-    let without_image = set(json!([entry("old", "ImagePullError", 1)]));
     let no_policy = set(json!([])).spec(json!({"capacityPolicy": null}));
     for (case, set, group, expected) in [
         ("restarts", set(json!([])), "old:loading@1", true),
         ("no capacityPolicy", no_policy, "old:loading@1", false),
         ("was down before", set(json!([])), "old:loading@-1", false),
         ("its fix fails", failing("new", 5), "old:loading@-1", true),
-        ("loses its image", without_image, "old:loading@9", true),
-        ("crashes later", failing("old", 1), "old:loading@9", false),
+        ("has just failed", failing("old", 50), "old:loading@9", true),
+        ("keeps failing", failing("old", 1), "old:loading@9", false),
         ("failed before", failing("old", -1), "old:loading@9", false),
         ("never available", set(json!([])), "other:loading@1", false),
         (
@@ -311,7 +312,7 @@ fn old_group_that_goes_down_during_a_rollout_keeps_its_revision() {
         ),
     ] {
         assert_eq!(
-            observed(set, group).lets_old_groups_restart("new"),
+            observed(set, group).lets_old_groups_restart("new", &Timers::new(at(100))),
             expected,
             "{case}"
         );

@@ -1,0 +1,62 @@
+//! Decides whether the model is down, and which revision must then release its capacity.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use jiff::Timestamp;
+use lws_api::names::ds_label;
+
+use crate::cache::Cache;
+use crate::model::recovery::ROLLOUT_TOLERANCE;
+use crate::model::serving::revision_serves;
+use crate::model::{Lws, Timers};
+
+/// A revision that has been available, but is failing while no copy of the model serves.
+///
+/// Limits protect only what serves. So whatever the cause of its failure, such a revision gives its
+/// capacity to a newer one that is not failing.
+// Tests: `fix_gets_the_capacity_of_a_failing_revision`,
+// `waiting_update_gets_the_capacity_of_a_revision_that_begins_to_fail`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FailedRevision {
+    /// The time since which the revision has been failing. The rollout's progress deadline starts
+    /// again then, because the new revision may have stalled only for lack of capacity.
+    // Test: `stalled_update_gets_the_capacity_of_a_revision_that_begins_to_fail`.
+    pub since: Timestamp,
+}
+
+impl FailedRevision {
+    /// Returns `None` unless the revision `key` of `lws` has failed in this way.
+    pub fn observe(lws: &Lws, key: &str, cache: &Cache) -> Option<Self> {
+        let since = lws.failing_since(key)?;
+        (lws.was_ever_available(key) && is_down(lws, cache)).then_some(Self { since })
+    }
+
+    /// Returns whether the revision has had its minute to recover, for example from one failed
+    /// image pull.
+    pub fn must_release_capacity(self, timers: &Timers) -> bool {
+        timers.has_expired(self.since, ROLLOUT_TOLERANCE)
+    }
+}
+
+/// Returns whether no copy of the model serves. A group with a Ready leader may still serve.
+fn is_down(lws: &Lws, cache: &Cache) -> bool {
+    !cache.leaders_of(lws.key()).any(|leader| leader.ready) && serving_copies(lws, cache).is_empty()
+}
+
+/// Returns the slice and the revision of each copy of the model that serves, according to the
+/// status of `lws` and of the other children of its DisaggregatedSet.
+pub(crate) fn serving_copies<'a>(lws: &'a Lws, cache: &'a Cache) -> BTreeSet<(&'a str, &'a str)> {
+    let mut copies: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for role in cache.peers_of(lws).filter(|it| it.full_size() > 0) {
+        let roles = copies.entry(copy_of(role)).or_default();
+        roles.push((true, role.status.ready_replicas > 0));
+    }
+    copies.retain(|_, roles| revision_serves(roles.iter().copied()));
+    copies.into_keys().collect()
+}
+
+/// Returns the slice and the revision of a DisaggregatedSet's child.
+pub(crate) fn copy_of(child: &Lws) -> (&str, &str) {
+    let label = |key| child.meta.label(key);
+    (label(ds_label::SLICE), label(ds_label::REVISION))
+}
