@@ -12,8 +12,8 @@ use mimalloc::MiMalloc;
 static ALLOCATOR: MiMalloc = MiMalloc;
 
 fn main() -> ExitCode {
-    // Return freed memory to the system at once. After mimalloc's default delay, the peak of a large
-    // set is up to a third higher. The case `groups-1000` of the benchmark checks this.
+    // Return freed memory to the system at once. With mimalloc's default delay, the peak of a
+    // large set is up to a third higher. The benchmark's case `groups-1000` checks this.
     mimalloc::option_set(mimalloc::sys::mi_option_purge_delay, 0);
     let flags = match Flags::parse_go(std::env::args_os()) {
         Ok(flags) => flags,

@@ -36,8 +36,8 @@ pub struct ObservedRollout {
     pub available: u32,
     /// Whether the rollout has completed.
     pub is_complete: bool,
-    /// The time at which an old revision [failed](crate::policies::capacity::FailedRevision), unless
-    /// the new one is failing too. It counts as progress.
+    /// The time at which an old revision [failed](crate::policies::capacity::FailedRevision),
+    /// unless the new one is failing too. It counts as progress.
     pub old_failed_at: Option<Timestamp>,
 }
 

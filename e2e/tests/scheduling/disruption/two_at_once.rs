@@ -611,6 +611,28 @@ async fn new_group_finishes_after_failed_starts_although_the_old_group_crashes()
     .await
 }
 
+#[tokio::test]
+async fn mistyped_selector_does_not_replace_a_group_that_restarts() -> Result<()> {
+    play(&[ONE_GROUP], &[()], async |model, ()| {
+        let leader = model.start(0).await?;
+        model.old.set(Start::Hangs);
+        model.inject(Fault::Crash, &leader).await?;
+        let restarts = |pod: &Object| pod.is_leader() && pod.uid() != leader.uid();
+        model.wait_for_pod("the group restarts", restarts).await?;
+        sleep(Duration::from_secs(2)).await;
+        let mut template = pod(model.ctx, NEW, 1);
+        template["spec"]["nodeSelector"]["mistyped"] = json!("true");
+        let patch = json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": template}}});
+        model.ctx.patch(Kind::Lws, "llm", patch).await?;
+        let waits = |pod: &Object| is_new(pod) && is_unschedulable(pod);
+        model.wait_for_pod("the new group waits", waits).await?;
+        sleep(Duration::from_secs(10)).await;
+        model.old.set(Start::Loads);
+        model.ensure_recovery(&leader).await
+    })
+    .await
+}
+
 /// The registry is away for longer than any minute of tolerance.
 #[tokio::test]
 async fn failing_old_role_is_not_reclaimed_for_an_earlier_bad_rollout() -> Result<()> {

@@ -126,8 +126,8 @@ impl DsSnapshot {
             .any(|it| it.lws.role_failing_since().is_some())
     }
 
-    /// Checks whether the revision of `child` was abandoned before it served in any slice: no group of
-    /// this role has ever been available, and the revision before it is still there.
+    /// Checks whether the revision of `child` was abandoned before it served in any slice: no group
+    /// of this role has ever been available, and the revision before it is still there.
     ///
     /// The ready roles of a first revision keep their limits, because a router may use them alone.
     // Test: `one_broken_role`.
@@ -150,7 +150,7 @@ impl DsSnapshot {
 
     /// Checks whether `child` belongs to an old revision of which some role [has never
     /// served](Self::has_never_served).
-    pub(super) fn is_abandoned(&self, child: &DsChild) -> bool {
+    pub(super) fn was_replaced_before_serving(&self, child: &DsChild) -> bool {
         let mut roles = self.children.in_slice(child.slice);
         !self.is_target(child)
             && roles.any(|it| it.revision() == child.revision() && self.has_never_served(it))

@@ -228,9 +228,9 @@ impl<'a> DsWrites<'a> {
         }
     }
 
-    /// Deletes the PVCs of an old child that was abandoned, or whose rollout has completed. This must
-    /// precede the child's deletion, because a failed PVC deletion is retried only while the child
-    /// exists.
+    /// Deletes the PVCs of an old child that was abandoned, or whose rollout has completed. This
+    /// must precede the child's deletion, because a failed PVC deletion is retried only while the
+    /// child exists.
     // Test: `claims_are_deleted_after_checks_of_the_cache_and_before_their_child`.
     fn delete_claims(
         &mut self,
@@ -242,7 +242,7 @@ impl<'a> DsWrites<'a> {
             return;
         };
         let mut claims = BTreeMap::new();
-        if self.snapshot.is_abandoned(child) {
+        if self.snapshot.was_replaced_before_serving(child) {
             let cause = "its revision was replaced before it served, and whenDeleted is Delete";
             for claim in self.snapshot.claims.deleted_if_abandoned(self.ds(), child) {
                 claims.insert(claim.meta.key.clone(), (claim, cause));

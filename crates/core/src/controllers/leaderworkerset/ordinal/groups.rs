@@ -166,9 +166,9 @@ pub(crate) fn sts_state(
 // Test: `surge_lacks_capacity_only_if_its_new_groups_lack_nodes_or_quota`.
 fn surge_lacks_capacity(snapshot: &LwsSnapshot, limits: RolloutLimits, revision_key: &str) -> bool {
     let shortages = &snapshot.shortages;
-    // A template that selects no node can have a mistyped selector, and a missing ResourceClaim can mean a
-    // mistyped template name. If another revision has been available, assume a typo, so that its
-    // groups are not replaced by a broken template.
+    // A template that selects no node can have a mistyped selector, and a missing ResourceClaim can
+    // mean a mistyped template name. If another revision has been available, assume a typo, so that
+    // its groups are not replaced by a broken template.
     // Tests: `mistyped_selector_while_the_old_group_restarts`,
     // `missing_claim_of_the_surge_replaces_no_revision_that_has_been_available`.
     let may_be_mistyped = |shortage: &Shortage| {

@@ -20,7 +20,7 @@ pub struct NonServingGroups {
     groups: Vec<RetirementCandidate>,
     /// The revisions that are failing while nothing serves.
     failed: BTreeMap<String, FailedRevision>,
-    /// Whether groups are unschedulable, and a template of the spec selects no node.
+    /// Whether new groups lack capacity, and [a template selects no node](selects_no_node).
     pub(crate) selects_no_node: bool,
     /// The revisions of the leaders, and that of their StatefulSet or Deployment.
     revisions: BTreeSet<String>,
@@ -72,12 +72,6 @@ impl NonServingGroups {
             let failed = FailedRevision::observe(lws, &it.revision, cache)?;
             Some((it.revision.clone(), failed))
         });
-        let template = &lws.spec.leader_worker_template;
-        let selects_no_node = demand != CapacityDemand::default()
-            && !demand.is_unknown
-            && [template.leader_template(), &template.worker_template]
-                .into_iter()
-                .any(|it| Pool::of_template(it, lws, cache).is_empty());
         let leaders = cache.leaders_of(lws.key());
         let mut revisions = BTreeSet::from_iter(leaders.map(|it| it.meta.label(label::REVISION)));
         revisions.insert(revision);
@@ -93,7 +87,7 @@ impl NonServingGroups {
         Self {
             groups: entries.collect(),
             failed: failed.collect(),
-            selects_no_node,
+            selects_no_node: !waiting.is_empty() && selects_no_node(lws, cache),
             revisions: revisions.into_iter().map(str::to_owned).collect(),
         }
     }
@@ -174,4 +168,19 @@ impl NonServingGroups {
         let groups = self.groups.iter();
         groups.filter(move |group| group.leader.meta.label(label::REVISION) != revision)
     }
+}
+
+/// Returns whether an Ordinal set has surge groups, and one of its templates selects no node.
+/// Returns false if the manager does not watch Nodes.
+fn selects_no_node(lws: &Lws, cache: &Cache) -> bool {
+    let (sts, template) = (
+        cache.stateful_set(lws.key()),
+        &lws.spec.leader_worker_template,
+    );
+    let templates = [template.leader_template(), &template.worker_template];
+    sts.is_some_and(|it| it.replicas > lws.spec.replicas())
+        && cache.all_nodes().next().is_some()
+        && templates
+            .iter()
+            .any(|it| Pool::of_template(it, lws, cache).is_empty())
 }
