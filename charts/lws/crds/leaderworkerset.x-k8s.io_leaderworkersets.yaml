@@ -4365,10 +4365,7 @@ spec:
                     minimum: 0
                     type: integer
                   persistentVolumeClaimRetentionPolicy:
-                    description: >-
-                      Lifecycle of the claims created from volumeClaimTemplates. In a
-                      DisaggregatedSet, if whenDeleted and whenScaled are both Delete, a finished rollout also deletes
-                      the claims of the old revision.
+                    description: "Lifecycle of the claims created from volumeClaimTemplates. In a DisaggregatedSet, whenDeleted: Delete also deletes the claims of old revisions, except those that a rollback would use. If whenScaled is Delete too, a finished rollout deletes those as well."
                     properties:
                       whenDeleted:
                         description: Retain (default) or Delete the claims when the LeaderWorkerSet is deleted.

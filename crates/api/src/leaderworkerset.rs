@@ -372,9 +372,9 @@ pub struct LeaderWorkerTemplate {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
     pub volume_claim_templates: Option<Vec<ClaimTemplate>>,
-    /// Lifecycle of the claims created from volumeClaimTemplates. In a DisaggregatedSet, if
-    /// whenDeleted and whenScaled are both Delete, a finished rollout also deletes the claims of
-    /// the old revision.
+    /// Lifecycle of the claims created from volumeClaimTemplates. In a DisaggregatedSet,
+    /// whenDeleted: Delete also deletes the claims of old revisions, except those that a rollback
+    /// would use. If whenScaled is Delete too, a finished rollout deletes those as well.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub persistent_volume_claim_retention_policy: Option<ClaimRetentionPolicy>,
 }

@@ -409,7 +409,10 @@ fn outage(old: &Set<'_>, new: &Set<'_>) -> Outage {
             .first()
             .and_then(|unit| RolloutLimits::from_spec(&unit.spec).ok());
         return match limits {
-            Some(limits) if limits.floor(old_groups) == 0 => Outage::AtOnce,
+            Some(limits) if limits.floor(None) == 0 => Outage::AtOnce,
+            // The last old group stays until an added group serves, unless that lacks capacity.
+            // Test: `new_image_with_more_replicas_stops_the_model_only_without_capacity`.
+            Some(limits) if limits.floor(old_groups) == 0 => Outage::WithoutCapacity,
             Some(_) | None => Outage::Never,
         };
     }

@@ -27,7 +27,7 @@ use std::time::Duration;
 
 pub use self::outage::FailedRevision;
 pub(crate) use self::outage::{copy_of, serving_copies};
-pub use self::pool::{Pool, competing_peers};
+pub use self::pool::{Pool, competing_peers, selects_no_node};
 pub use self::precedence::{CapacityDemand, NonServingGroup, cannot_serve};
 pub use self::shortage::{Lack, Shortage, Shortages, UnscheduledRole};
 pub use self::stable::{

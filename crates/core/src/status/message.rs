@@ -20,6 +20,9 @@ pub(crate) const SPLIT_CAPACITY_REMEDY: &str = "If the slices wait for each othe
 /// The remedy for a rollout whose last serving slice waits for slices that lack capacity.
 pub(crate) const LAST_SLICE_REMEDY: &str = "If the new groups need the capacity of the last serving \
     slice, set maxConcurrentSliceUpdates: 100%, which interrupts serving";
+/// The remedy for a rollout whose new template selects no node.
+pub(crate) const NO_NODE_REMEDY: &str = "No node matches the new template; add such nodes, correct \
+    its nodeSelector, affinity or tolerations, or undo the rollout";
 /// The start of the remedy for a rollout that `maxUnavailable` blocks. The fields to raise follow.
 pub(crate) const RAISE_LIMITS_REMEDY: &str =
     "If the new groups need the capacity or the volumes of the old ones, raise";
@@ -27,7 +30,7 @@ pub(crate) const RAISE_LIMITS_REMEDY: &str =
 /// Returns the remedy for a blocked rollout, if the `message` of a DisaggregatedSet ends with one.
 pub fn rollout_remedy(message: &str) -> Option<&str> {
     let (_, last) = message.rsplit_once(". ")?;
-    ([SPLIT_CAPACITY_REMEDY, LAST_SLICE_REMEDY].contains(&last)
+    ([SPLIT_CAPACITY_REMEDY, LAST_SLICE_REMEDY, NO_NODE_REMEDY].contains(&last)
         || last.starts_with(RAISE_LIMITS_REMEDY))
     .then_some(last)
 }

@@ -309,3 +309,24 @@ fn drain_of_a_surge_group_waits_for_its_index() {
         assert_eq!(found.outcomes.drain, expected);
     }
 }
+
+#[test]
+fn new_image_with_more_replicas_stops_the_model_only_without_capacity() {
+    for (free_nodes, is_down) in [(2, false), (0, true)] {
+        let fixture = Fixture::lws("replicas: 1").with_nodes(free_nodes, "");
+        let manifest = merged(fixture.object.clone(), json!({"spec": {"replicas": 2}}));
+        let subject = Subject {
+            object: &manifest,
+            is_applied: false,
+            rolls_from: Some(&fixture.object),
+            ..fixture.subject()
+        };
+        let result = forecast(&[subject], &fixture.cluster, &[]).remove(0);
+        let rollout = result.unwrap().outcomes.rollout;
+        let stops = matches!(
+            rollout,
+            PredictedOutcome::Down { .. } | PredictedOutcome::DownUntilCapacity
+        );
+        assert_eq!(stops, is_down, "{rollout:?}");
+    }
+}

@@ -186,7 +186,7 @@ fn forecast_warns_if_no_group_serves() {
     for identity in IDENTITIES {
         for (from, to, limits, expected) in [
             (1, 1, "minReadySeconds: 0", Outage::Always),
-            (1, 2, "minReadySeconds: 0", Outage::Always),
+            (1, 2, "minReadySeconds: 0", Outage::WithoutCapacity),
             (4, 1, "minReadySeconds: 0", Outage::Always),
             (4, 8, "minReadySeconds: 0", Outage::Never),
             (1, 2, SURGE, Outage::Never),

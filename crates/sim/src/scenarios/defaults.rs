@@ -118,7 +118,13 @@ fn down_for_at_most(seconds: u64, experiment: Experiment) -> Case {
             seconds,
         )?;
         if experiment.final_image() == UNSCHEDULABLE {
-            return Ok(());
+            let set = world.store.get(&experiment.key());
+            let status = set.map(|it| it["status"].to_string()).unwrap_or_default();
+            let advises_outage = status.contains("maxUnavailable");
+            return ensure(
+                !advises_outage,
+                format!("stopping old groups cannot help: {status}"),
+            );
         }
         last_image_serves(world, &experiment)
     })
@@ -168,10 +174,7 @@ fn groups_that_serve_nothing() -> Vec<Scenario> {
         ),
         scenario(
             "stalled_update_gets_the_capacity_of_a_revision_that_begins_to_fail",
-            |seed| {
-                let deadline = Experiment::readme().policies["progressDeadlineSeconds"].as_u64();
-                old_revision_fails_after(deadline.unwrap() + 100 + 17 * seed, seed)
-            },
+            |seed| old_revision_fails_after(PROGRESS_DEADLINE + 100 + 17 * seed, seed),
         ),
         scenario(
             "old_revision_returns_after_a_long_outage_of_its_registry",
@@ -251,6 +254,10 @@ fn old_revision_fails_after(seconds: u64, seed: u64) -> Case {
     ];
     let mut experiment = recommended(plain(seed, replicas, 0, &events));
     experiment.has_quota = seed % 8 >= 4;
+    // A short deadline keeps the runs that wait for it cheap.
+    if seconds > PROGRESS_DEADLINE {
+        experiment.policies["progressDeadlineSeconds"] = json!(PROGRESS_DEADLINE);
+    }
     // The old group fails two starts, and then each role loads in turn. Two roles can first split
     // the free capacity until their scheduling deadline.
     let loads = (2 + replicas.len() as u64) * LOAD_SECONDS;

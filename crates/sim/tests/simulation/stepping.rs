@@ -134,7 +134,12 @@ fn ordinal_rollouts_keep_their_limits_and_the_forecast_predicts_each_outage() {
 
             let [old, new] = [before, after].map(|it| spec(it, (surge, unavailable)));
             let predicted = predicted_outage(Kind::LeaderWorkerSet, old, new);
-            assert_eq!(predicted, [min_ready(&steps) == Some(0); 2], "{case}");
+            // With free capacity, the last serving group stays unless `maxUnavailable` covers all.
+            let mut with_capacity = limits;
+            with_capacity.min_serving = u32::from(after > unavailable);
+            let kept = ordinal::simulate(with_capacity, InitialState::outdated(before));
+            let is_down = [kept, steps].map(|it| min_ready(&it) == Some(0));
+            assert_eq!(predicted, is_down, "{case}");
         }
     }
 }

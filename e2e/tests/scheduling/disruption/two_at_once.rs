@@ -613,9 +613,9 @@ async fn new_group_finishes_after_failed_starts_although_the_old_group_crashes()
 
 #[tokio::test]
 async fn mistyped_selector_does_not_replace_a_group_that_restarts() -> Result<()> {
-    play(&[ONE_GROUP], &[()], async |model, ()| {
+    play(&[ONE_GROUP], &[()], async |mut model, ()| {
+        model.load = 25;
         let leader = model.start(0).await?;
-        model.old.set(Start::Hangs);
         model.inject(Fault::Crash, &leader).await?;
         let restarts = |pod: &Object| pod.is_leader() && pod.uid() != leader.uid();
         model.wait_for_pod("the group restarts", restarts).await?;
@@ -626,8 +626,6 @@ async fn mistyped_selector_does_not_replace_a_group_that_restarts() -> Result<()
         model.ctx.patch(Kind::Lws, "llm", patch).await?;
         let waits = |pod: &Object| is_new(pod) && is_unschedulable(pod);
         model.wait_for_pod("the new group waits", waits).await?;
-        sleep(Duration::from_secs(10)).await;
-        model.old.set(Start::Loads);
         model.ensure_recovery(&leader).await
     })
     .await

@@ -19,7 +19,7 @@ use crate::cache::Cache;
 use crate::model::numbers::{count, unsigned};
 use crate::model::{Health, Lws, Placement, Pod};
 use crate::policies::capacity::{
-    CapacityDemand, FailedRevision, Pool, Shortages, UnscheduledRole, cannot_serve,
+    CapacityDemand, FailedRevision, Pool, Shortages, UnscheduledRole, cannot_serve, selects_no_node,
 };
 
 /// The groups of one child LeaderWorkerSet, as read from its cached pods.
@@ -44,6 +44,8 @@ pub struct Observation {
     /// The nodes that the child's pods can use. Computed only while some child of the set lacks
     /// capacity or is queued.
     pub pool: Pool,
+    /// Whether groups lack capacity, and [a template selects no node](selects_no_node).
+    pub selects_no_node: bool,
     /// The nodes and quota that the child's pending groups could use.
     pub demand: CapacityDemand,
     /// Whether the child has never been available and all its groups [cannot serve](cannot_serve),
@@ -206,6 +208,7 @@ pub fn observe(child: &Lws, cache: &Cache) -> Result<Observation, String> {
             Vec::from_iter(&shortages.groups),
             &child.spec.leader_worker_template,
         );
+        observation.selects_no_node = !waiting.is_empty() && selects_no_node(child, cache);
         observation.demand = CapacityDemand::new(&waiting, template, child, cache);
     }
     observation.is_stale = observation.ready() < min_ready_from_status(child);

@@ -84,11 +84,6 @@ impl Pool {
         self.nodes.iter().map(Arc::as_ref)
     }
 
-    /// Returns whether no node could run the pods.
-    pub fn is_empty(&self) -> bool {
-        self.nodes.is_empty()
-    }
-
     /// Returns whether the node with this name is in the pool.
     pub fn contains(&self, node: &str) -> bool {
         self.nodes.contains(node)
@@ -108,6 +103,18 @@ impl Pool {
         };
         shares_resource && shares_node
     }
+}
+
+/// Returns whether a template of `lws` selects no node, so that stopping other groups cannot help
+/// its pods. Returns false if the manager does not watch Nodes.
+pub fn selects_no_node(lws: &Lws, cache: &Cache) -> bool {
+    let template = &lws.spec.leader_worker_template;
+    let mut templates = template
+        .leader_template
+        .iter()
+        .chain([&template.worker_template]);
+    cache.all_nodes().next().is_some()
+        && templates.any(|it| Pool::of_template(it, lws, cache).nodes.is_empty())
 }
 
 /// Returns `lws`, and the other children of its DisaggregatedSet that compete with it for nodes.

@@ -11,7 +11,9 @@ use crate::cache::Cache;
 use crate::model::Timers;
 use crate::model::numbers::count;
 use crate::model::{Cause, Lws, Pod, recovery};
-use crate::policies::capacity::{CapacityDemand, FailedRevision, NonServingGroup, Pool, Shortages};
+use crate::policies::capacity::{
+    CapacityDemand, FailedRevision, NonServingGroup, Shortages, selects_no_node,
+};
 
 /// The unready groups of a LeaderWorkerSet that occupy capacity. Empty unless some pod of the set
 /// cannot start or lacks capacity, or a revision is failing.
@@ -20,7 +22,8 @@ pub struct NonServingGroups {
     groups: Vec<RetirementCandidate>,
     /// The revisions that are failing while nothing serves.
     failed: BTreeMap<String, FailedRevision>,
-    /// Whether new groups lack capacity, and [a template selects no node](selects_no_node).
+    /// Whether the groups of a revision that has never been available lack capacity, and [a
+    /// template selects no node](selects_no_node).
     pub(crate) selects_no_node: bool,
     /// The revisions of the leaders, and that of their StatefulSet or Deployment.
     revisions: BTreeSet<String>,
@@ -87,7 +90,9 @@ impl NonServingGroups {
         Self {
             groups: entries.collect(),
             failed: failed.collect(),
-            selects_no_node: !waiting.is_empty() && selects_no_node(lws, cache),
+            selects_no_node: !waiting.is_empty()
+                && !lws.was_ever_available(revision)
+                && selects_no_node(lws, cache),
             revisions: revisions.into_iter().map(str::to_owned).collect(),
         }
     }
@@ -168,19 +173,4 @@ impl NonServingGroups {
         let groups = self.groups.iter();
         groups.filter(move |group| group.leader.meta.label(label::REVISION) != revision)
     }
-}
-
-/// Returns whether an Ordinal set has surge groups, and one of its templates selects no node.
-/// Returns false if the manager does not watch Nodes.
-fn selects_no_node(lws: &Lws, cache: &Cache) -> bool {
-    let (sts, template) = (
-        cache.stateful_set(lws.key()),
-        &lws.spec.leader_worker_template,
-    );
-    let templates = [template.leader_template(), &template.worker_template];
-    sts.is_some_and(|it| it.replicas > lws.spec.replicas())
-        && cache.all_nodes().next().is_some()
-        && templates
-            .iter()
-            .any(|it| Pool::of_template(it, lws, cache).is_empty())
 }

@@ -10,6 +10,7 @@ use crate::model::{Cause, Kind, Lws, Pod};
 use crate::policies::capacity::Lack;
 use crate::resources::affinity::ties_groups;
 use crate::resources::requests::CLAIMED_DEVICES;
+use crate::status::message::NO_NODE_REMEDY;
 
 /// The remedy for a rollout that waits for quota.
 pub(super) const ROLLOUT_WITHOUT_QUOTA: &str =
@@ -50,7 +51,9 @@ pub(super) fn describe(snapshot: &LwsSnapshot, causes: &Causes) -> Option<String
             occupied_resources(lws, &partially_scheduled),
         ));
     }
-    let remedy = if is_surging {
+    let remedy = if is_surging && snapshot.non_serving_groups.selects_no_node {
+        NO_NODE_REMEDY
+    } else if is_surging {
         surge_remedy(lws)
     } else if partially_scheduled.is_empty() {
         "Add capacity, or check the requests and constraints of their pods"
