@@ -13,7 +13,7 @@ static ALLOCATOR: MiMalloc = MiMalloc;
 
 fn main() -> ExitCode {
     // Return freed memory to the system at once. With mimalloc's default delay, the peak of a
-    // large set is up to a third higher. The benchmark's case `groups-1000` checks this.
+    // large set is about 15% higher. The benchmark's case `groups-1000` checks this.
     mimalloc::option_set(mimalloc::sys::mi_option_purge_delay, 0);
     let flags = match Flags::parse_go(std::env::args_os()) {
         Ok(flags) => flags,
