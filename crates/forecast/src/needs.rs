@@ -59,7 +59,7 @@ pub(crate) struct PodNeeds<'a> {
     pub closed_hosts: BTreeSet<&'a str>,
     /// Whether a recreated pod needs a volume that is tied to the old pod's node.
     pub keeps_local_volume: bool,
-    /// Whether the pods of an additional group need that volume too.
+    /// Whether the pods of an additional group need a volume that only the old pod's node can mount.
     pub shares_local_volume: bool,
 }
 
@@ -91,19 +91,24 @@ impl<'a> GroupNeeds<'a> {
             if let Some(claim) = claims_of(&template).find(is_terminating) {
                 group.terminating_claim = Some(claim.to_owned());
             }
-            for claim in claims_of(pod) {
-                let Some((_, volume)) = snapshot.bound_claim(namespace, claim) else {
+            for name in claims_of(pod) {
+                let Some((claim, volume)) = snapshot.bound_claim(namespace, name) else {
                     group.has_unknown_volume = true;
                     continue;
                 };
+                // The template names a claim that all groups share. Any other claim comes from
+                // `volumeClaimTemplates`, and follows the pod's name.
+                let is_shared = claims_of(&template).any(|it| it == name);
                 if is_local(volume, node_of(pod), snapshot) {
-                    // The template names a claim that all groups share. Any other claim comes from
-                    // `volumeClaimTemplates`, and follows the pod's name.
-                    let is_shared = claims_of(&template).any(|name| name == claim);
                     needs.shares_local_volume |= is_shared;
                     needs.keeps_local_volume |=
                         is_shared || unit.spec.group_identity() == GroupIdentity::Ordinal;
                 }
+                // A `ReadWriteOnce` volume moves only once its pod is gone. Some drivers do not
+                // enforce that, as pods on several nodes would show.
+                // Test: `surge_group_is_not_advised_beside_a_read_write_once_claim`.
+                needs.shares_local_volume |=
+                    is_shared && needs.hosts.len() <= 1 && !allows_several_nodes(claim);
             }
             group.pods.push(needs);
         }
@@ -369,9 +374,12 @@ fn is_mountable_everywhere(namespace: &str, name: &str, snapshot: &ClusterIndex<
     let Some((claim, volume)) = snapshot.bound_claim(namespace, name) else {
         return false;
     };
+    allows_several_nodes(claim) && raw(volume, "/spec/nodeAffinity").is_null()
+}
+
+fn allows_several_nodes(claim: &Value) -> bool {
     let mut modes = list_at(claim, "/spec/accessModes").iter();
     modes.any(|mode| matches!(mode.as_str(), Some("ReadWriteMany" | "ReadOnlyMany")))
-        && raw(volume, "/spec/nodeAffinity").is_null()
 }
 
 /// Returns whether the node affinity of a PersistentVolume selects no usable node except `node`.

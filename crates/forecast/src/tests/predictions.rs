@@ -88,6 +88,34 @@ fn exclusive_group_can_return_to_its_drained_domain() {
 }
 
 #[test]
+fn surge_group_is_not_advised_beside_a_read_write_once_claim() {
+    let volumes = "volumes: [{persistentVolumeClaim: {claimName: model}}]";
+    let leader = format!("leaderTemplate: {{spec: {{containers: [{{name: c}}], {volumes}}}}}");
+    // Each group has its leader on another node.
+    for (mode, replicas, may_surge) in [
+        ("ReadWriteOnce", 1, false),
+        ("ReadWriteOncePod", 1, false),
+        ("ReadWriteOnce", 2, true),
+        ("ReadWriteMany", 1, true),
+    ] {
+        let fields = format!("replicas: {replicas}, leaderWorkerTemplate: {{{leader}}}");
+        let mut fixture = Fixture::lws(&fields).with_nodes(2, "");
+        for leader in fixture.cluster.pods.iter_mut().step_by(2) {
+            json_patch::merge(&mut leader["spec"], &yaml(volumes));
+        }
+        fixture.cluster.volumes = vec![yaml("metadata: {name: v}")];
+        fixture.cluster.claims = vec![yaml(&format!(
+            "metadata: {{name: model, namespace: ns}}, spec: {{volumeName: v, accessModes: [{mode}]}}"
+        ))];
+        let remedies = fixture.forecast().remedies;
+        let mut advised = remedies.iter().filter_map(Remedy::overrides).peekable();
+        assert!(advised.peek().is_some(), "{mode} {replicas}");
+        let surges = |it: &str| it.contains("waitForReplacementSeconds") || it.contains("maxSurge");
+        assert_eq!(advised.any(surges), may_surge, "{mode} {replicas}");
+    }
+}
+
+#[test]
 fn group_cannot_leave_the_node_of_its_local_volume() {
     let volumes = "volumes: [{persistentVolumeClaim: {claimName: model}}]";
     for (rack, expected) in [("own", DownUntilVolumeReturns), ("free", Serves)] {
@@ -103,7 +131,7 @@ fn group_cannot_leave_the_node_of_its_local_volume() {
             "metadata: {{name: v}}, spec: {{{affinity}}}"
         ))];
         fixture.cluster.claims = vec![yaml(
-            "metadata: {name: model, namespace: ns}, spec: {volumeName: v}",
+            "metadata: {name: model, namespace: ns}, spec: {volumeName: v, accessModes: [ReadOnlyMany]}",
         )];
         assert_eq!(*fixture.forecast().outcomes.drain.given(true), expected);
 
