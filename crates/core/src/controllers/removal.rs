@@ -118,24 +118,38 @@ struct Rule<'a> {
     failure: Option<&'a PodFailureCause>,
 }
 
-const NODE_LOSS: Intervention = recreation("NodeLost", "node_lost");
-const SPLIT_GANG: Intervention = recreation("UpgradeSplit", "gang_split");
-const FOR_COMPETITOR: Intervention = recreation("Reclaim", "competitor");
-const FOR_OTHER_DOMAIN: Intervention = recreation("Reclaim", "domain_too_small");
+/// A recreation that the metrics count, other than for a [`FailureKind`].
+#[derive(Clone, Copy, strum::EnumIter)]
+enum Recreation {
+    NodeLost,
+    SplitGang,
+    ForCompetitor,
+    ForOtherDomain,
+}
 
-const fn recreation(reason: &'static str, cause: &'static str) -> Intervention {
-    Intervention::Recreation { reason, cause }
+impl From<Recreation> for Intervention {
+    fn from(recreation: Recreation) -> Self {
+        let (reason, cause) = match recreation {
+            Recreation::NodeLost => ("NodeLost", "node_lost"),
+            Recreation::SplitGang => ("UpgradeSplit", "gang_split"),
+            Recreation::ForCompetitor => ("Reclaim", "competitor"),
+            Recreation::ForOtherDomain => ("Reclaim", "domain_too_small"),
+        };
+        Self::Recreation { reason, cause }
+    }
 }
 
 fn after_failure(kind: &FailureKind) -> Intervention {
-    recreation("PodRestart", kind.rule().metric_cause)
+    Intervention::Recreation {
+        reason: "PodRestart",
+        cause: kind.rule().metric_cause,
+    }
 }
 
 /// Returns every kind of recreation that the metrics count, so that each counter can start at zero.
 pub fn counted_recreations() -> BTreeSet<Intervention> {
     let failures = FailureKind::iter().map(|kind| after_failure(&kind));
-    let others = [NODE_LOSS, SPLIT_GANG, FOR_COMPETITOR, FOR_OTHER_DOMAIN];
-    failures.chain(others).collect()
+    failures.chain(Recreation::iter().map(Into::into)).collect()
 }
 
 /// A cached fact that is verified with the API server before a deletion, because a stale cache
@@ -228,14 +242,14 @@ impl Removal<'_> {
                 ],
                 deletion: Deletion::AfterFailure,
                 reason: Reason::NodeLost,
-                counted_as: Some(NODE_LOSS),
+                counted_as: Some(Recreation::NodeLost.into()),
                 failure: Some(cause),
             },
             Self::SplitGang => Rule {
                 guards: vec![],
                 deletion: Deletion::WithWorkers,
                 reason: Reason::GroupSplit,
-                counted_as: Some(SPLIT_GANG),
+                counted_as: Some(Recreation::SplitGang.into()),
                 failure: None,
             },
             Self::Reclaim(unscheduled, purpose) => Rule {
@@ -250,9 +264,9 @@ impl Removal<'_> {
                 reason: Reason::GroupReclaimed,
                 counted_as: Some(match purpose {
                     ReclaimPurpose::Competitor(_) | ReclaimPurpose::OtherWorkloads => {
-                        FOR_COMPETITOR
+                        Recreation::ForCompetitor.into()
                     }
-                    ReclaimPurpose::OtherDomain => FOR_OTHER_DOMAIN,
+                    ReclaimPurpose::OtherDomain => Recreation::ForOtherDomain.into(),
                 }),
                 failure: None,
             },
@@ -262,7 +276,7 @@ impl Removal<'_> {
                 guards: vec![Guard::SetUnchanged, Guard::PodUnchanged(unready)],
                 deletion: Deletion::WithWorkers,
                 reason: Reason::GroupReclaimed,
-                counted_as: Some(FOR_COMPETITOR),
+                counted_as: Some(Recreation::ForCompetitor.into()),
                 failure: None,
             },
             Self::ExtraGroup(unready) => Rule {
