@@ -33,9 +33,7 @@ impl Pool {
     /// the template are already bound.
     pub fn new(template: &PodTemplate, used: &[&Node], cache: &Cache) -> Self {
         let resources = BTreeSet::from_iter(devices(template).into_keys());
-        let mut extended = resources.clone();
-        extended.remove(CLAIMED_DEVICES);
-        let filter = NodeFilter::new(template, used).requesting(&extended);
+        let filter = node_filter(template, used);
         let accepted = cache.all_nodes().filter(|node| filter.accepts(node));
         let affinity = template.spec_field("affinity");
         Self {
@@ -69,14 +67,7 @@ impl Pool {
     /// Returns the nodes that could run the pods of `template`, a leader or worker template from
     /// any revision of `lws`.
     pub fn of_template(template: &PodTemplate, lws: &Lws, cache: &Cache) -> Self {
-        // The new revision of a role may have no bound pod yet, so include the old ones.
-        let role = lws.meta.label(ds_label::ROLE);
-        let sets = cache
-            .peers_of(lws)
-            .filter(|it| it.meta.label(ds_label::ROLE) == role);
-        let pods = sets.flat_map(|it| cache.pods_of(it.key()));
-        let used = Vec::from_iter(pods.filter_map(|pod| cache.node(&pod.node).map(Arc::as_ref)));
-        Self::new(template, &used, cache)
+        Self::new(template, &used_nodes(lws, cache), cache)
     }
 
     /// Returns the names of the nodes.
@@ -113,8 +104,29 @@ pub fn selects_no_node(lws: &Lws, cache: &Cache) -> bool {
         .leader_template
         .iter()
         .chain([&template.worker_template]);
-    cache.all_nodes().next().is_some()
-        && templates.any(|it| Pool::of_template(it, lws, cache).nodes.is_empty())
+    let used = used_nodes(lws, cache);
+    let selects_a_node = |template| {
+        let filter = node_filter(template, &used);
+        cache.all_nodes().any(|node| filter.accepts(node))
+    };
+    cache.all_nodes().next().is_some() && !templates.all(selects_a_node)
+}
+
+fn node_filter<'a>(template: &PodTemplate, used: &[&'a Node]) -> NodeFilter<'a> {
+    let mut extended = BTreeSet::from_iter(devices(template).into_keys());
+    extended.remove(CLAIMED_DEVICES);
+    NodeFilter::new(template, used).requesting(&extended)
+}
+
+/// Returns the nodes of the pods of `lws`. The new revision of a role may have no bound pod yet, so
+/// this includes the old ones.
+fn used_nodes<'a>(lws: &'a Lws, cache: &'a Cache) -> Vec<&'a Node> {
+    let role = lws.meta.label(ds_label::ROLE);
+    let sets = cache
+        .peers_of(lws)
+        .filter(|it| it.meta.label(ds_label::ROLE) == role);
+    let pods = sets.flat_map(|it| cache.pods_of(it.key()));
+    Vec::from_iter(pods.filter_map(|pod| cache.node(&pod.node).map(Arc::as_ref)))
 }
 
 /// Returns `lws`, and the other children of its DisaggregatedSet that compete with it for nodes.

@@ -25,8 +25,8 @@ pub struct NonServingGroups {
     /// Whether the groups of a revision that has never been available lack capacity, and [a
     /// template selects no node](selects_no_node).
     pub(crate) selects_no_node: bool,
-    /// The revisions of the leaders, and that of their StatefulSet or Deployment.
-    revisions: BTreeSet<String>,
+    /// Whether `failed` has the revision of every leader, and of their StatefulSet or Deployment.
+    have_all_failed: bool,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -71,13 +71,16 @@ impl NonServingGroups {
         } else {
             CapacityDemand::new(&waiting, &lws.spec.leader_worker_template, lws, cache)
         };
-        let failed = lws.status.failing_revisions.iter().filter_map(|it| {
+        let failed = BTreeMap::from_iter(lws.status.failing_revisions.iter().filter_map(|it| {
             let failed = FailedRevision::observe(lws, &it.revision, cache)?;
             Some((it.revision.clone(), failed))
-        });
+        }));
         let leaders = cache.leaders_of(lws.key());
-        let mut revisions = BTreeSet::from_iter(leaders.map(|it| it.meta.label(label::REVISION)));
-        revisions.insert(revision);
+        let revisions = leaders.map(|it| it.meta.label(label::REVISION));
+        let have_all_failed = [revision]
+            .into_iter()
+            .chain(revisions)
+            .all(|it| failed.contains_key(it));
         let entries = groups.into_iter().map(|group| RetirementCandidate {
             cannot_serve: group.cannot_serve && !group.members.leader.ready,
             occupies_needed_capacity: demand.could_use(&group.members),
@@ -89,11 +92,11 @@ impl NonServingGroups {
         });
         Self {
             groups: entries.collect(),
-            failed: failed.collect(),
+            failed,
             selects_no_node: !waiting.is_empty()
                 && !lws.was_ever_available(revision)
                 && selects_no_node(lws, cache),
-            revisions: revisions.into_iter().map(str::to_owned).collect(),
+            have_all_failed,
         }
     }
 
@@ -126,11 +129,9 @@ impl NonServingGroups {
             |group: &&RetirementCandidate| group.leader.meta.group_index() < Some(desired);
         let mut groups = self.old(revision).filter(is_desired).peekable();
         // Between two starts, a crashing group may have no pods.
-        let are_all_failing = !self.revisions.is_empty()
-            && self
-                .revisions
-                .iter()
-                .all(|it| self.releases_capacity(it, timers));
+        let mut failed = self.failed.values();
+        let are_all_failing =
+            self.have_all_failed && failed.all(|it| it.must_release_capacity(timers));
         (groups.peek().is_some() || are_all_failing)
             && groups.all(|group| self.is_down_for_good(group, timers))
     }
