@@ -373,7 +373,9 @@ spec:
                                 group in the namespace. Set it above the time to provision
                                 a node. Defaults to 300. 0 disables the deadline.
                                 With 0, the groups of a new revision that cannot serve
-                                are not deleted to free capacity either.
+                                are not deleted to free capacity either. Without a
+                                capacityPolicy, the default applies during a rollout
+                                with maxUnavailable 0.
                               format: int32
                               maximum: 2147483647
                               minimum: 0
@@ -10043,7 +10045,8 @@ spec:
                       partially scheduled group in the namespace. Set it above the
                       time to provision a node. Defaults to 300. 0 disables the deadline.
                       With 0, the groups of a new revision that cannot serve are not
-                      deleted to free capacity either.
+                      deleted to free capacity either. Without a capacityPolicy, the
+                      default applies during a rollout with maxUnavailable 0.
                     format: int32
                     maximum: 2147483647
                     minimum: 0
@@ -19268,8 +19271,8 @@ spec:
                       type: integer
                     failedStart:
                       description: Whether the group failed before it was ever ready.
-                        Set only if the set has a failurePolicy, capacityPolicy or
-                        disruptionPolicy, without which past readiness is not recorded.
+                        In a set without a failurePolicy, capacityPolicy or disruptionPolicy,
+                        this is known only after a first failure of the revision.
                       type: boolean
                     group:
                       description: Index of the group, or its key with groupIdentity

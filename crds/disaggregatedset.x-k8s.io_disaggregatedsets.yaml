@@ -216,6 +216,8 @@ spec:
                                 capacity for another partially scheduled group in the namespace. Set it above the
                                 time to provision a node. Defaults to 300. 0 disables the deadline. With 0, the
                                 groups of a new revision that cannot serve are not deleted to free capacity either.
+                                Without a capacityPolicy, the default applies during a rollout with
+                                maxUnavailable 0.
                               format: int32
                               maximum: 2147483647
                               minimum: 0

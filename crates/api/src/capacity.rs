@@ -18,7 +18,8 @@ pub struct CapacityPolicy {
     /// (alpha extension). The group can then be recreated, which frees that capacity for another
     /// partially scheduled group in the namespace. Set it above the time to provision a node.
     /// Defaults to 300. 0 disables the deadline. With 0, the groups of a new revision that cannot
-    /// serve are not deleted to free capacity either.
+    /// serve are not deleted to free capacity either. Without a capacityPolicy, the default applies
+    /// during a rollout with maxUnavailable 0.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[validate(range(min = 0))]
     pub scheduling_deadline_seconds: Option<i32>,

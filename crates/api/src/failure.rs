@@ -242,8 +242,8 @@ pub struct RecentFailure {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 1024))]
     pub message: Option<String>,
-    /// Whether the group failed before it was ever ready. Set only if the set has a failurePolicy,
-    /// capacityPolicy or disruptionPolicy, without which past readiness is not recorded.
+    /// Whether the group failed before it was ever ready. In a set without a failurePolicy,
+    /// capacityPolicy or disruptionPolicy, this is known only after a first failure of the revision.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub failed_start: bool,
     /// Time of the failure.

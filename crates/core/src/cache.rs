@@ -37,7 +37,7 @@ use std::time::Duration;
 
 use lws_api::failure::RecentFailure;
 use lws_api::leaderworkerset::GroupIdentity;
-use lws_api::names::label;
+use lws_api::names::{ds_label, label};
 
 pub use self::change::{Change, Object};
 use self::change::{Delta, Objects, deltas};
@@ -397,6 +397,15 @@ impl Cache {
             .siblings_of(lws)
             .filter(|other| other.meta.controller_ref.is_some() && other.key() != lws.key());
         std::iter::once(lws).chain(others.map(Arc::as_ref))
+    }
+
+    /// Returns whether `lws` or its DisaggregatedSet has old groups or children to replace, even if
+    /// the rollout is stopped.
+    pub(crate) fn is_rolling_out(&self, lws: &Lws) -> bool {
+        let revision = lws.meta.label(ds_label::REVISION);
+        self.peers_of(lws).any(|peer| {
+            peer.status.record.is_updating() || peer.meta.label(ds_label::REVISION) != revision
+        })
     }
 
     /// Returns the ControllerRevisions labeled with the name of a DisaggregatedSet.

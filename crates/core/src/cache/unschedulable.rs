@@ -32,6 +32,19 @@ impl Cache {
             || self.pods.unschedulable.get(lws.key()).next().is_some()
     }
 
+    /// Returns whether the capacity controller may delete groups of `lws`.
+    ///
+    /// Under `maxUnavailable: 0`, the pending groups of a rollout must not cost an old group its
+    /// nodes. So during a rollout in which any role has that limit, no `capacityPolicy` is needed.
+    // Tests: `old_role_gets_its_nodes_back_without_policies`,
+    // `set_without_a_policy_takes_part_only_during_a_rollout_with_max_unavailable_0`.
+    pub(crate) fn reclaims_capacity(&self, lws: &Lws) -> bool {
+        reclaims::deadline(lws).is_some()
+            && (lws.spec.capacity_policy.is_some()
+                || (self.is_rolling_out(lws)
+                    && self.peers_of(lws).any(Lws::starts_new_groups_first)))
+    }
+
     /// When a pod's scheduling state changes, enqueues its LeaderWorkerSet if the set lacks nodes
     /// or quota, or lacked them until this change.
     pub(super) fn trigger_for_placement(&self, delta: &Delta<Pod>, triggers: &mut Triggers) {
@@ -50,7 +63,7 @@ impl Cache {
                     // The extra group of any set may have to release its nodes, or may now start.
                     triggers.lws.extend(self.contending_sets().cloned());
                 }
-                if has_placement_changed && reclaims::deadline(lws).is_some() {
+                if has_placement_changed && self.reclaims_capacity(lws) {
                     triggers.add_capacity(lws.key());
                 }
                 // While a pod is unschedulable, lws assumes a full cluster and does not recreate
@@ -85,7 +98,7 @@ impl Cache {
         let (old, new) = (delta.old.as_deref(), delta.new.as_deref());
         if let Some(lws) = new
             && (lws.status.reclaims.is_some()
-                || (lws.exceeds_quota() && reclaims::deadline(lws).is_some()))
+                || (lws.exceeds_quota() && self.reclaims_capacity(lws)))
         {
             triggers.add_capacity(lws.key());
         }
@@ -99,13 +112,14 @@ impl Cache {
             })
         {
             self.trigger_waiting_peers(lws, triggers);
-            if reclaims::deadline(lws).is_some()
+            if self.reclaims_capacity(lws)
                 && self.peers_of(lws).any(|it| self.may_lack_capacity(it))
             {
                 triggers.add_capacity(lws.key());
             }
         }
-        if old.and_then(reclaims::deadline) == new.and_then(reclaims::deadline)
+        let of_policy = |lws: &Lws| reclaims::deadline(lws).and(lws.spec.scheduling_deadline());
+        if old.and_then(of_policy) == new.and_then(of_policy)
             && old.and_then(reclaims::read) == new.and_then(reclaims::read)
         {
             return;

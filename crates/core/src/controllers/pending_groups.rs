@@ -9,7 +9,6 @@ use lws_api::names::{ds_label, label};
 
 use super::stored_revisions::{by_key, restore};
 use crate::cache::Cache;
-use crate::model::state::reclaims;
 use crate::model::{Group, Lws, Pod, Revision, was_applied_after_failure};
 use crate::policies::capacity::{
     CapacityDemand, Lack, NonServingGroup, Shortage, Shortages, has_served, has_unusable_role,
@@ -153,7 +152,7 @@ pub fn reclaimable(lws: &Lws, cache: &Cache) -> Vec<(Group, Arc<str>)> {
         .filter_map(|leader| {
             NonServingGroup::if_unable_to_serve(leader, lws, has_unusable_role, cache)
         })
-        .filter(|group| group.members.may_be_recreated_for_capacity());
+        .filter(|group| group.members.may_be_reclaimed(lws));
     let holders = Vec::from_iter(holders);
     if holders.is_empty() {
         return Vec::new();
@@ -264,7 +263,9 @@ impl<'a> RevisionOf<'a> {
 }
 
 fn domain(lws: &Lws, group: &Group, cache: &Cache) -> Option<String> {
-    reclaims::deadline(lws)?;
+    if !cache.reclaims_capacity(lws) {
+        return None;
+    }
     let node = cache.node(&group.pods().find(|pod| pod.is_bound())?.node)?;
     let value = node
         .meta

@@ -2,12 +2,12 @@
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use lws_api::failure::FailingRevision;
+use lws_api::failure::{FailingRevision, RecentFailure};
 use lws_api::leaderworkerset::{LeaderWorkerSet, LeaderWorkerSetSpec, LeaderWorkerSetStatus};
-use lws_api::names::ds_label;
+use lws_api::names::{ds_label, label};
 
 use super::numbers::unsigned;
-use super::{Meta, ObjectKey, state};
+use super::{IntOrPercent, Meta, ObjectKey, Round, state};
 use crate::model::unsupported::Unsupported;
 
 /// A cached LeaderWorkerSet.
@@ -100,18 +100,34 @@ impl Lws {
         Some(SignedDuration::from_secs(seconds.max(0).into()))
     }
 
-    /// Returns whether each leader is annotated once its group [has been ready](state::was_ready).
-    /// The deadlines of `failurePolicy`, `avoidNodes` and `disruptionPolicy` need that annotation
-    /// to tell a failed start from a later failure.
-    pub fn records_readiness(&self) -> bool {
+    /// Returns whether `leader` is annotated once its group [has been ready](state::was_ready),
+    /// which tells a failed start from a later failure. The deadlines of `failurePolicy`,
+    /// `avoidNodes` and `disruptionPolicy` always need that. The annotation costs a write, so
+    /// without them only the groups that start after a failure of their revision get it.
+    // Test: `fix_gets_the_capacity_of_a_crashing_revision_without_policies`.
+    pub fn records_readiness(&self, leader: &Meta) -> bool {
         let spec = &self.spec;
         let has_deadline = spec
             .failure_policy
             .as_ref()
             .is_some_and(|it| it.has_deadline());
+        let precedes_leader = |failure: &RecentFailure| {
+            failure.revision == leader.label(label::REVISION)
+                && failure.time.as_ref().map(|it| it.0) <= leader.creation_timestamp
+        };
         (has_deadline && spec.leader_worker_template.recreates_groups())
             || spec.avoid_nodes().is_some()
             || spec.disruption_policy.is_some()
+            || self.status.recent_failures.iter().any(precedes_leader)
+    }
+
+    /// Returns whether a rollout stops an old group only once a new one replaces it:
+    /// `maxUnavailable` is 0, and `maxSurge` is not.
+    pub fn starts_new_groups_first(&self) -> bool {
+        let replicas = unsigned(self.spec.replicas()).max(1);
+        let resolve = |limit, round| IntOrPercent::resolve(&limit, replicas, round);
+        resolve(self.spec.max_unavailable(), Round::Down) == Some(0)
+            && resolve(self.spec.max_surge(), Round::Up) > Some(0)
     }
 
     /// Returns whether the status reports that a ResourceQuota rejects an object of the set. A

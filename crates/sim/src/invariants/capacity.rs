@@ -55,7 +55,8 @@ pub fn check_commit(
         ));
     }
     if let Some(lws) = lws_of(store, commit)
-        && !versions(Kind::LeaderWorkerSet).any(|it| uid(it) == uid(lws) && has_deadline(it))
+        && !versions(Kind::LeaderWorkerSet)
+            .any(|it| uid(it) == uid(lws) && allows_reclaims(&it["spec"]))
     {
         return Invariant::JustifiedPodDeletion
             .fail(format!("{} is reclaimed without a deadline", commit.key));
@@ -103,7 +104,8 @@ pub fn check_converged(store: &Store) -> Result<(), Violation> {
             && pool(leader) == pool(leaders[0])
             && annotation(leader, annotations::EXCLUSIVE_TOPOLOGY).is_empty()
     };
-    if !sets().all(|(_, lws)| has_deadline(lws)) || !leaders.iter().all(is_interchangeable) {
+    if !sets().all(|(_, lws)| has_deadline(&lws["spec"])) || !leaders.iter().all(is_interchangeable)
+    {
         return Ok(());
     }
     let nodes = store
@@ -136,7 +138,13 @@ fn pool(pod: &Value) -> &str {
         .unwrap_or_default()
 }
 
-fn has_deadline(lws: &Value) -> bool {
-    let policy = &lws["spec"]["capacityPolicy"];
+fn has_deadline(spec: &Value) -> bool {
+    let policy = &spec["capacityPolicy"];
     policy.is_object() && policy["schedulingDeadlineSeconds"] != 0
+}
+
+/// Returns whether a set has a scheduling deadline, at least during its rollouts.
+pub(super) fn allows_reclaims(spec: &Value) -> bool {
+    let limits = &spec["rolloutStrategy"]["rollingUpdateConfiguration"];
+    has_deadline(spec) || (spec["capacityPolicy"].is_null() && limits["maxUnavailable"] == 0)
 }

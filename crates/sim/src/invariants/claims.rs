@@ -4,13 +4,13 @@
 //! claims of a DisaggregatedSet role, that is the DisaggregatedSet. A deletion after a rollout also
 //! needs the policy of the old child.
 
-use lws_api::names::{ds_label, label as labels};
+use lws_api::names::{annotation as annotations, ds_label, label as labels};
 use serde_json::Value;
 
 use super::objects::{elements, is_by_manager, is_serving, starts_deletion};
 use super::updated::IMAGE;
 use super::{Invariant, Violation};
-use crate::actors::{is_leader, label, number, uid};
+use crate::actors::{annotation, is_leader, label, number, uid};
 use crate::apiserver::{Change, Commit, Kind, Store, is_terminating};
 
 pub(super) fn check_deletion(store: &Store, commit: &Commit) -> Result<(), Violation> {
@@ -31,6 +31,7 @@ pub(super) fn check_deletion(store: &Store, commit: &Commit) -> Result<(), Viola
         .find(|entry| entry.key.kind == Kind::LeaderWorkerSet && &*entry.key.name == lws_name)
         .map(|entry| &entry.object)
         .filter(|lws| !label(lws, ds_label::NAME).is_empty());
+    let is_annotated = !annotation(claim, annotations::DELETE_WHEN_REPLACED).is_empty();
     let (mut exists, mut is_allowed, mut desired_by) = (false, false, None);
     for entry in store.log().iter() {
         exists |= uid(&entry.object) == uid(claim);
@@ -60,7 +61,9 @@ pub(super) fn check_deletion(store: &Store, commit: &Commit) -> Result<(), Viola
             || (is_scaled_down && policy["whenScaled"] == "Delete")
             || child.is_some_and(|child| {
                 is_replaced(store, child, spec)
-                    || (policy["whenDeleted"] == "Delete" && is_abandoned(store, child))
+                    || (policy["whenDeleted"] == "Delete"
+                        && is_annotated
+                        && is_abandoned(store, child))
             });
     }
     if is_allowed {
@@ -98,7 +101,7 @@ fn is_replaced(store: &Store, child: &Value, spec: &Value) -> bool {
 }
 
 /// Returns whether `child` has no replicas, and a role of its revision has never had a serving
-/// leader.
+/// leader, while another revision has had one.
 fn is_abandoned(store: &Store, child: &Value) -> bool {
     let children = || store.list(Kind::LeaderWorkerSet).map(|(_, it)| &**it);
     let revision = label(child, ds_label::REVISION);
@@ -117,6 +120,7 @@ fn is_abandoned(store: &Store, child: &Value) -> bool {
     children().any(|it| {
         it["metadata"]["name"] == child["metadata"]["name"] && number(it, "/spec/replicas") == 0
     }) && children().any(|it| label(it, ds_label::REVISION) == revision && !has_served(it))
+        && children().any(|it| label(it, ds_label::REVISION) != revision && has_served(it))
 }
 
 fn role_spec<'a>(ds: &'a Value, name: &str) -> &'a Value {

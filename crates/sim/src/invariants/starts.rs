@@ -10,6 +10,7 @@ use lws_api::names::{ds_label, label as labels};
 use lws_core::plan::Reason;
 use serde_json::Value;
 
+use super::capacity::allows_reclaims;
 use super::objects::{
     controller_uid, elements, eviction_surge, group_size, has_replacement_gate, is_by_manager,
     is_serving, starts_deletion,
@@ -102,7 +103,7 @@ impl History {
         let follows_leader =
             !is_leader(pod) && !leaders(store).any(|leader| uid(leader) == self.group(pod));
         let is_justified = match context.reason {
-            Some(Reason::GroupReclaimed) => spec(store, pod)["capacityPolicy"].is_object(),
+            Some(Reason::GroupReclaimed) => allows_reclaims(spec(store, pod)),
             Some(Reason::GroupBlocksRollout) => !is_updated(store, pod),
             Some(Reason::GroupScaledDown) => true,
             _ => node_name(pod).is_none() || follows_leader,

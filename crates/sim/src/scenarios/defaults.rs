@@ -5,12 +5,14 @@ use lws_api::names::ds_label;
 
 use super::experiment::Incident::*;
 use super::experiment::{
-    Experiment, FOREVER, Incident, LOAD_SECONDS, Outcome, PROGRESS_DEADLINE, UNSCHEDULABLE,
+    Experiment, FOREVER, HANDOVER_SECONDS, Incident, LOAD_SECONDS, Outcome, PROGRESS_DEADLINE,
+    UNSCHEDULABLE,
 };
 use super::prelude::{
     CRASHING, Case, Change, Kind, MISTYPED, Scenario, World, at_most, commits, ensure, equal,
     is_serving, is_terminating, json, label, objects, str_at,
 };
+use super::published::{DEFAULT, SURGE};
 use crate::actors::is_leader;
 use crate::actors::kubelet::{ImageFault, MISSING_ACCOUNT, UNREADY_WORKERS};
 use crate::invariants::updated::IMAGE;
@@ -168,6 +170,26 @@ fn groups_that_serve_nothing() -> Vec<Scenario> {
                 ..fails_at_every_start(seed, fault(seed))
             }
         }),
+        recovers(
+            "fix_gets_the_capacity_of_a_crashing_revision_without_policies",
+            |seed| without_policies(seed, fails_at_every_start(seed, ImageFault::Crashes)),
+        ),
+        scenario("fix_waits_for_one_startup_deadline_of_a_hang", |seed| {
+            const DEADLINE: u64 = 3 * LOAD_SECONDS;
+            let mut experiment = fails_at_every_start(seed, ImageFault::Hangs);
+            experiment.policies["failurePolicy"]["startupDeadlineSeconds"] = json!(DEADLINE);
+            experiment.has_quota = seed % 8 >= 4;
+            serves_after_at_most(DEADLINE + seconds_to_take_over(&experiment), experiment)
+        }),
+        scenario("old_role_gets_its_nodes_back_without_policies", |seed| {
+            let (replicas, image) = [([1, 1], "v2"), ([1, 2], MISTYPED)][seed as usize / 2 % 2];
+            let events = [(10, Rollout(image)), (100 + 17 * seed, CrashOn(0))];
+            let experiment = without_policies(seed, plain(seed, &replicas, 0, &events));
+            experiment.with_policies().check(move |world: &World| {
+                let down = Outcome::of(world, &experiment).down_seconds;
+                at_most("seconds down", down, LOAD_SECONDS + HANDOVER_SECONDS)
+            })
+        }),
         scenario(
             "waiting_update_gets_the_capacity_of_a_revision_that_begins_to_fail",
             |seed| old_revision_fails_after(100 + 17 * seed, seed),
@@ -239,6 +261,19 @@ fn groups_that_serve_nothing() -> Vec<Scenario> {
     ]
 }
 
+/// Gives `experiment` no policy, and `maxUnavailable: 0`. For some seeds, it has a quota, or the
+/// first of two roles keeps the default limits.
+fn without_policies(seed: u64, experiment: Experiment) -> Experiment {
+    let is_mixed = seed % 16 >= 8 && experiment.replicas.len() > 1;
+    Experiment {
+        policies: json!({}),
+        limits: SURGE,
+        per_role: Vec::from_iter(is_mixed.then_some((experiment.size, DEFAULT))),
+        has_quota: seed % 8 >= 4,
+        ..experiment
+    }
+}
+
 /// Any 16 successive seeds combine these faults with the identities, the kinds of set and a quota.
 fn fault(seed: u64) -> ImageFault {
     [ImageFault::Unpullable, ImageFault::Crashes][seed as usize / 8 % 2]
@@ -258,15 +293,24 @@ fn old_revision_fails_after(seconds: u64, seed: u64) -> Case {
     if seconds > PROGRESS_DEADLINE {
         experiment.policies["progressDeadlineSeconds"] = json!(PROGRESS_DEADLINE);
     }
-    // The old group fails two starts, and then each role loads in turn. Two roles can first split
-    // the free capacity until their scheduling deadline.
-    let loads = (2 + replicas.len() as u64) * LOAD_SECONDS;
-    let split = (replicas.len() as u64 - 1) * experiment.scheduling_deadline().unwrap();
+    // The old group first fails two starts, of half a load each.
+    serves_after_at_most(LOAD_SECONDS + seconds_to_take_over(&experiment), experiment)
+}
+
+fn serves_after_at_most(seconds: u64, experiment: Experiment) -> Case {
     experiment.with_policies().check(move |world: &World| {
         let down = Outcome::of(world, &experiment).down_seconds;
-        at_most("seconds down", down, loads + split)?;
+        at_most("seconds down", down, seconds)?;
         last_image_serves(world, &experiment)
     })
+}
+
+/// Returns the time from the failure of the old revision until the new one serves. One load covers
+/// the delays, and then each role loads in turn. Two roles can first split the free capacity until
+/// their scheduling deadline.
+fn seconds_to_take_over(experiment: &Experiment) -> u64 {
+    let roles = experiment.replicas.len() as u64;
+    (1 + roles) * LOAD_SECONDS + (roles - 1) * experiment.scheduling_deadline().unwrap()
 }
 
 /// The user applies a template that names a missing ServiceAccount, and more replicas with it.

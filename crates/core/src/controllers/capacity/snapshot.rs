@@ -78,7 +78,7 @@ pub fn observe(namespace: &str, cache: &Cache) -> Option<CapacitySnapshot> {
     };
     let (participants, others): (Vec<_>, Vec<_>) = cache
         .leader_worker_sets_in(namespace)
-        .partition(|lws| reclaims::deadline(lws).is_some());
+        .partition(|lws| cache.reclaims_capacity(lws));
     for lws in &participants {
         let non_serving = reclaimable(lws, cache);
         if cache.may_lack_capacity(lws) || !non_serving.is_empty() {

@@ -30,13 +30,52 @@ pub struct DsClaims {
     owners: BTreeSet<Arc<str>>,
     /// The claims that the set owns although their role's `whenDeleted` is `Retain`.
     wrongly_owned: Vec<Arc<VolumeClaim>>,
-    /// For each child's name, its claims that the set owns because of `whenDeleted: Delete`.
-    owned: BTreeMap<Arc<str>, Vec<Arc<VolumeClaim>>>,
-    /// Whether the feature gate `ClaimDeletion` is off.
-    is_deletion_disabled: bool,
-    /// For each child's name, the claims to delete once a completed rollout has replaced that
-    /// child.
-    deleted_after_rollout: BTreeMap<Arc<str>, Vec<Arc<VolumeClaim>>>,
+    /// What a rollout may do with the claims of each child, by the child's name.
+    of_children: BTreeMap<Arc<str>, ChildClaims>,
+}
+
+/// The claims that a rollout deletes with one child. There are none unless the child's role has
+/// `whenDeleted: Delete`.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct ChildClaims {
+    /// Whether the retired child stays until its rollout has finished. Only then are claims
+    /// deleted, and the child tells its own from those of earlier revisions.
+    pub await_rollout: bool,
+    /// The claims to delete if a finished rollout has replaced the child: those that earlier
+    /// rollouts have kept, and its own if `whenScaled` is `Delete` too.
+    pub after_rollout: Vec<Arc<VolumeClaim>>,
+    /// The claims to delete if the child's revision was abandoned before it served. A rollback has
+    /// no use for them, and they may occupy the quota that the next revision needs.
+    pub if_abandoned: Vec<Arc<VolumeClaim>>,
+}
+
+impl ChildClaims {
+    // Tests: `finished_rollout_deletes_only_claims_that_every_rule_gives_up`,
+    // `abandoned_revision_loses_only_annotated_claims_that_the_policy_gives_up`.
+    fn observe(ds: &Ds, child: &DsChild, retained: &[Arc<VolumeClaim>], cache: &Cache) -> Self {
+        let owned = || {
+            let claims = cache.claims_of(child.lws.key());
+            claims.filter(|it| it.meta.is_controlled_by(&ds.meta.uid))
+        };
+        let mut claims = Self::default();
+        if let Some(policy) = RetentionPolicy::for_role(ds, child.role())
+            && policy.when_deleted
+            && !cache.capabilities().disabled.claim_deletion
+        {
+            let own = || owned().filter(|it| it.origin().is_some() && !it.meta.is_terminating());
+            let is_annotated =
+                |it: &&Arc<VolumeClaim>| state::is_deleted_when_replaced(&it.meta, &ds.meta);
+            let of_child = RetentionPolicy::new(&child.lws.spec);
+            if policy.when_scaled && of_child.when_deleted && of_child.when_scaled {
+                claims.after_rollout.extend(own().cloned());
+            }
+            let kept = kept_earlier(ds, child, retained).filter(is_annotated);
+            claims.after_rollout.extend(kept.cloned());
+            claims.if_abandoned = own().filter(is_annotated).cloned().collect();
+        }
+        claims.await_rollout = owned().next().is_some() || !claims.after_rollout.is_empty();
+        claims
+    }
 }
 
 impl DsClaims {
@@ -66,66 +105,21 @@ impl DsClaims {
                 RetentionPolicy::for_role(ds, claim.meta.label(ds_label::ROLE))
                     .is_some_and(|it| !it.when_deleted)
             });
-        let owned = children.list.iter().map(|child| {
-            let claims = cache.claims_of(child.lws.key()).filter(is_owned);
-            (child.name().clone(), claims.cloned().collect())
+        let of_children = children.list.iter().map(|child| {
+            let claims = ChildClaims::observe(ds, child, &retained, cache);
+            (child.name().clone(), claims)
         });
-        let is_deletion_disabled = cache.capabilities().disabled.claim_deletion;
-        let deletable = |child| {
-            let mut claims = deletable_claims(ds, child, cache);
-            if !is_deletion_disabled {
-                let kept = kept_earlier(ds, child, &retained);
-                claims.extend(
-                    kept.filter(|it| state::is_deleted_when_replaced(&it.meta, &ds.meta))
-                        .cloned(),
-                );
-            }
-            claims
-        };
         Self {
             wrongly_owned: wrongly_owned.cloned().collect(),
-            owned: owned.collect(),
-            is_deletion_disabled,
             owners: owners.map(|child| child.name().clone()).collect(),
-            deleted_after_rollout: children
-                .list
-                .iter()
-                .map(|child| (child.name().clone(), deletable(child)))
-                .collect(),
+            of_children: of_children.collect(),
             retained,
         }
     }
 
-    /// Returns the claims to delete if a finished rollout has replaced `child`.
-    pub(super) fn deleted_after_rollout(&self, child: &DsChild) -> &[Arc<VolumeClaim>] {
-        let claims = self.deleted_after_rollout.get(child.name());
-        claims.map_or(&[], Vec::as_slice)
-    }
-
-    /// Returns the claims to delete if the revision of `child` was abandoned before it served. A
-    /// rollback has no use for them, and they may occupy the quota that the next revision needs.
-    // Test: `claims_of_an_abandoned_revision_are_deleted_during_the_rollout`.
-    pub(super) fn deleted_if_abandoned(&self, ds: &Ds, child: &DsChild) -> Vec<Arc<VolumeClaim>> {
-        let deletes = RetentionPolicy::for_role(ds, child.role()).is_some_and(|it| it.when_deleted);
-        if !deletes || self.is_deletion_disabled {
-            return Vec::new();
-        }
-        let claims = self.owned.get(child.name()).into_iter().flatten();
-        let deletable = claims.filter(|it| {
-            it.origin().is_some()
-                && !it.meta.is_terminating()
-                && state::is_deleted_when_replaced(&it.meta, &ds.meta)
-        });
-        deletable.cloned().collect()
-    }
-
-    /// Returns whether the retired `child` stays until its rollout has finished. Only then are claims
-    /// deleted, and the child tells its own from those of earlier revisions.
-    pub(super) fn await_rollout(&self, child: &DsChild) -> bool {
-        self.owned
-            .get(child.name())
-            .is_some_and(|it| !it.is_empty())
-            || !self.deleted_after_rollout(child).is_empty()
+    /// Returns the claims that a rollout deletes with `child`.
+    pub(super) fn of(&self, child: &DsChild) -> Option<&ChildClaims> {
+        self.of_children.get(child.name())
     }
 
     /// Counts the claims of the earlier revisions of `child` that no rollout deletes, because they
@@ -157,25 +151,6 @@ impl DsClaims {
             .filter_map(|claim| assess(ds, claim))
             .collect()
     }
-}
-
-/// Returns the claims of `child` to delete after a rollout. There are none unless `whenDeleted` and
-/// `whenScaled` are `Delete`, both in the child and in its role's current spec.
-// Test: `finished_rollout_deletes_only_claims_that_every_rule_gives_up`.
-fn deletable_claims(ds: &Ds, child: &DsChild, cache: &Cache) -> Vec<Arc<VolumeClaim>> {
-    let always_deletes = |policy: RetentionPolicy| policy.when_deleted && policy.when_scaled;
-    if !always_deletes(RetentionPolicy::new(&child.lws.spec))
-        || !RetentionPolicy::for_role(ds, child.role()).is_some_and(always_deletes)
-        || cache.capabilities().disabled.claim_deletion
-    {
-        return Vec::new();
-    }
-    let claims = cache.claims_of(child.lws.key()).filter(|claim| {
-        claim.meta.is_controlled_by(&ds.meta.uid)
-            && claim.origin().is_some()
-            && !claim.meta.is_terminating()
-    });
-    claims.cloned().collect()
 }
 
 /// Returns the claims that earlier rollouts have kept in the role and slice of `child`, if the role

@@ -52,6 +52,8 @@ pub struct Observation {
     /// for example because an image is missing. A rollout may scale such an old child down, so one
     /// failed image pull must not set this for a child that has served.
     pub cannot_serve: bool,
+    /// Whether the capacity controller [acts on the child](Cache::reclaims_capacity).
+    pub reclaims_capacity: bool,
     /// Set if the child is failing while nothing serves.
     pub failed: Option<FailedRevision>,
     /// When the last terminating pod will count as [stuck](Cache::stuck_at), if it has not exited
@@ -191,6 +193,7 @@ pub fn observe(child: &Lws, cache: &Cache) -> Result<Observation, String> {
         cannot_serve: !child.was_role_ever_available()
             && !groups.is_empty()
             && groups.iter().all(is_not_serving),
+        reclaims_capacity: cache.reclaims_capacity(child),
         failed: failing.find_map(|it| FailedRevision::observe(child, &it.revision, cache)),
         terminating_until: cache
             .terminating_pods(child)

@@ -109,7 +109,7 @@ pub(super) fn status_entry(
             .and_then(|restart| text(&restart.message))
             .or_else(|| text(&cause.message))
             .or_else(|| text(&cause.to_string())),
-        failed_start: lws.records_readiness() && !state::was_ready(&leader.meta),
+        failed_start: lws.records_readiness(&leader.meta) && !state::was_ready(&leader.meta),
         // The API stores whole seconds.
         time: Timestamp::from_second(time.as_second()).ok().map(Time),
     }

@@ -115,7 +115,7 @@ fn unrecorded_restarts<'a>(group: &GroupContext<'a>) -> Option<MissingAnnotation
 /// Returns whether the group is ready for the first time, so that its leader must be annotated as
 /// having been ready.
 fn completes_startup(group: &GroupContext<'_>) -> bool {
-    group.lws.records_readiness()
+    group.lws.records_readiness(&group.leader.meta)
         && !state::was_ready(&group.leader.meta)
         && group.are_containers_ready()
 }

@@ -336,7 +336,7 @@ fn due_reclaim<'a>(group: &GroupContext<'a>, now: Timestamp) -> Option<Removal<'
     let workers = pods.filter(|pod| group.has_worker(pod)).cloned().collect();
     let members = Group::of_pods(group.lws, group.leader.clone(), workers);
     if !members.is_reclaimable(group.lws) {
-        if !group.snapshot.cannot_serve || !members.may_be_recreated_for_capacity() {
+        if !group.snapshot.cannot_serve || !members.may_be_reclaimed(group.lws) {
             return None;
         }
         return Some(Removal::ReclaimNonServing {

@@ -1,6 +1,7 @@
 //! The scheduling state of a group.
 
 use jiff::Timestamp;
+use lws_api::names::label;
 
 use super::{Group, GroupView};
 use crate::model::numbers::count;
@@ -141,7 +142,17 @@ impl Group {
             Placement::Unschedulable => !self.is_gang(lws),
             _ => false,
         };
-        can_help && self.is_partially_scheduled(lws) && self.may_be_recreated_for_capacity()
+        can_help && self.is_partially_scheduled(lws) && self.may_be_reclaimed(lws)
+    }
+
+    /// Returns whether the capacity controller may choose this group of `lws`. A Ready leader may be
+    /// answering requests, so only a `capacityPolicy` allows deleting it, unless the group lacks
+    /// nodes and its revision has never been available.
+    // Test: `ready_leader_of_a_revision_that_has_served_is_reclaimed_only_under_a_policy`.
+    pub fn may_be_reclaimed(&self, lws: &Lws) -> bool {
+        let has_served = lws.was_ever_available(self.leader.meta.label(label::REVISION));
+        let may_serve = self.leader.ready && (has_served || !self.is_partially_scheduled(lws));
+        (!may_serve || lws.spec.capacity_policy.is_some()) && self.may_be_recreated_for_capacity()
     }
 
     /// Returns whether this group of `lws` is scheduled as a gang.

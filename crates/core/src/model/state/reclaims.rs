@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use lws_api::capacity::{ReclaimStatus, ReclaimedGroup};
+use lws_api::capacity::{CapacityPolicy, ReclaimStatus, ReclaimedGroup};
 use lws_api::names::label;
 
 use super::UidBinding;
@@ -34,16 +34,22 @@ const AVOIDANCE_PERIOD: Duration = Duration::from_secs(600);
 
 /// Returns `schedulingDeadlineSeconds`, after which lws may delete a partially scheduled group to
 /// free its capacity. Returns `None` if the set is terminating or its spec cannot be decoded.
+///
+/// A set without a `capacityPolicy` has the default deadline if it [reclaims capacity during its
+/// rollouts](crate::cache::Cache::reclaims_capacity), or if another role can make it do so.
 pub fn deadline(lws: &Lws) -> Option<Duration> {
     if lws.meta.is_terminating() || lws.unsupported.is_undecodable() {
         return None;
+    }
+    let is_role = lws.meta.ds_key().is_some();
+    if lws.spec.capacity_policy.is_none() && (is_role || lws.starts_new_groups_first()) {
+        return CapacityPolicy::default().scheduling_deadline();
     }
     lws.spec.scheduling_deadline()
 }
 
 /// Returns `status.reclaims`, which lists the groups that lws deletes to free their capacity.
-/// Returns `None` if `schedulingDeadlineSeconds` is unset, so that removing that field cancels the
-/// deletions.
+/// Returns `None` without a [`deadline`], so that turning it off cancels the deletions.
 pub fn read(lws: &Lws) -> Option<&ReclaimStatus> {
     deadline(lws)?;
     lws.status.reclaims.as_ref()

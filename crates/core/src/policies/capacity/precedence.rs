@@ -1,7 +1,8 @@
 //! Finds the groups that cannot serve, so that their capacity goes to groups that can.
 //!
 //! A rollout removes such a group regardless of `maxUnavailable` if its revision is outdated. If
-//! not, the capacity controller deletes the group, provided that the set has a `capacityPolicy`.
+//! not, the capacity controller deletes the group, provided that the set has a [scheduling
+//! deadline](crate::model::state::reclaims::deadline).
 
 use std::sync::Arc;
 

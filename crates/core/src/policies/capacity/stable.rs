@@ -14,8 +14,7 @@ use crate::cache::{Cache, RoleScope};
 use crate::model::numbers::{count, unsigned};
 use crate::model::recovery::ROLLOUT_TOLERANCE;
 use crate::model::{
-    Group, Health, IntOrPercent, Lws, Pod, Revision, Round, state, was_applied_after_failure,
-    was_rolled_back,
+    Group, Health, Lws, Pod, Revision, state, was_applied_after_failure, was_rolled_back,
 };
 
 /// Returns whether the rollout of `lws`, or of its DisaggregatedSet, has exceeded
@@ -31,12 +30,7 @@ pub fn is_stalled(lws: &Lws, cache: &Cache) -> bool {
 /// Returns whether the set is configured to lose no old group to a bad revision. That takes
 /// `maxUnavailable: 0`, a `maxSurge` above 0, and `progressDeadlineSeconds`.
 pub fn protects_old_groups(lws: &Lws) -> bool {
-    let spec = &lws.spec;
-    let resolve =
-        |limit, round| IntOrPercent::resolve(&limit, unsigned(spec.replicas()).max(1), round);
-    spec.progress_deadline_seconds.is_some()
-        && resolve(spec.max_unavailable(), Round::Down) == Some(0)
-        && resolve(spec.max_surge(), Round::Up) > Some(0)
+    lws.spec.progress_deadline_seconds.is_some() && lws.starts_new_groups_first()
 }
 
 /// The revision that a LeaderWorkerSet falls back to during a bad rollout: the one that was

@@ -174,6 +174,54 @@ fn highest_partially_scheduled_index_is_reclaimed_if_another_can_be_completed() 
 }
 
 #[test]
+fn set_without_a_policy_takes_part_only_during_a_rollout_with_max_unavailable_0() {
+    let turned_off = json!({"schedulingDeadlineSeconds": 0});
+    for (policy, max_unavailable, is_updating, expected) in [
+        (&Value::Null, 0, true, vec!["a-1"]),
+        (&Value::Null, 0, false, vec![]),
+        (&Value::Null, 1, true, vec![]),
+        (&turned_off, 0, true, vec![]),
+    ] {
+        let start = is_updating.then(|| at(START).to_string());
+        let set = set("a")
+            .spec(json!({"capacityPolicy": policy}))
+            .max_surge(1)
+            .max_unavailable(max_unavailable)
+            .status(json!({"record": {"phase": "Updating", "updateStartTime": start}}));
+        assert_eq!(
+            Namespace::of(set, &[1, 2]).reconcile(START + 300),
+            expected,
+            "{policy} {max_unavailable} {is_updating}"
+        );
+    }
+}
+
+#[test]
+fn ready_leader_of_a_revision_that_has_served_is_reclaimed_only_under_a_policy() {
+    for (policy, available, expected) in [
+        (json!({}), "r", vec!["a-1"]),
+        (Value::Null, "r", vec![]),
+        (Value::Null, "other", vec!["a-1"]),
+    ] {
+        let set = set("a")
+            .spec(json!({"capacityPolicy": policy}))
+            .max_surge(1)
+            .max_unavailable(0)
+            .status(
+                json!({"record": {"phase": "Updating", "updateStartTime": at(START).to_string()}}),
+            );
+        let set = set.status(json!({"everAvailableRevisions": [available]}));
+        let mut namespace = Namespace::of(set, &[1, 2]);
+        namespace.cache.put(member("a", 1, 0).on_node("n").ready());
+        assert_eq!(
+            namespace.reconcile(START + 300),
+            expected,
+            "{policy} {available}"
+        );
+    }
+}
+
+#[test]
 fn group_that_occupies_least_is_reclaimed_with_hash_identity() {
     let mut namespace = Namespace::of(set("a").hash_identity(), &[1, 2]);
     // The leaders of such a set are named after their ReplicaSet.

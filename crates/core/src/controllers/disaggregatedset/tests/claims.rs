@@ -5,7 +5,7 @@ use std::sync::Arc;
 use lws_api::names::{annotation, ds_label};
 use serde_json::{Value, json};
 
-use super::fixture::{child, nginx, patched};
+use super::fixture::{built_child, child, current_observation, nginx, patched};
 use super::reconcile::{HASH, Ready, checked_steps, rolling};
 use crate::cache::Cache;
 use crate::controllers::disaggregatedset::DsSnapshot;
@@ -153,6 +153,49 @@ fn finished_rollout_deletes_only_claims_that_every_rule_gives_up() {
         let mut rollout = Rollout::default();
         change(&mut rollout);
         assert_eq!(claim_deletions(&rollout.observe()), [""; 0], "{reason}");
+    }
+}
+
+#[test]
+fn abandoned_revision_loses_only_annotated_claims_that_the_policy_gives_up() {
+    // The old child has no group left, and the rollout is not finished.
+    let deletions = |change: fn(&mut Rollout), has_first_served: bool| {
+        let mut rollout = Rollout {
+            spec_rules: ["Delete", "Retain"],
+            old_claim: json!({"annotations": {annotation::DELETE_WHEN_REPLACED: DS_UID}}),
+            groups: Ready { old: 0, new: 1 },
+            ..Rollout::default()
+        };
+        change(&mut rollout);
+        let mut observed = rollout.observe();
+        let available = Vec::from_iter(has_first_served.then_some("a"));
+        let status = json!({"status": {"everAvailableRevisions": available}});
+        for role in ["prefill", "decode"] {
+            let first = patched(&built_child(&observed.ds, 0, "first", role), status.clone());
+            let observation = current_observation(first.replicas(), Vec::new());
+            observed
+                .observations
+                .insert(first.name().clone(), Ok(observation));
+            observed.children.list.push(first);
+        }
+        claim_deletions(&observed)
+    };
+    assert_eq!(
+        deletions(|_| {}, true),
+        [format!("delete PersistentVolumeClaim {OLD_CLAIM}")]
+    );
+    assert_eq!(deletions(|_| {}, false), [""; 0], "no revision has served");
+    type Change = fn(&mut Rollout);
+    let reasons_to_keep: [(&str, Change); 4] = [
+        ("no annotation", |it| it.old_claim = json!({})),
+        ("feature gate is off", |it| it.is_deletion_disabled = true),
+        ("spec retains", |it| it.spec_rules = ["Retain", "Delete"]),
+        ("claim was orphaned", |it| {
+            it.old_claim["ownerReferences"] = Value::Null
+        }),
+    ];
+    for (reason, change) in reasons_to_keep {
+        assert_eq!(deletions(change, true), [""; 0], "{reason}");
     }
 }
 

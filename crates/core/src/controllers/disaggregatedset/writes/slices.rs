@@ -241,17 +241,20 @@ impl<'a> DsWrites<'a> {
         let Some(child) = slice.by_name.get(name).copied() else {
             return;
         };
+        let Some(deletable) = self.snapshot.claims.of(child) else {
+            return;
+        };
         let mut claims = BTreeMap::new();
         if self.snapshot.was_replaced_before_serving(child) {
             let cause = "its revision was replaced before it served, and whenDeleted is Delete";
-            for claim in self.snapshot.claims.deleted_if_abandoned(self.ds(), child) {
+            for claim in &deletable.if_abandoned {
                 claims.insert(claim.meta.key.clone(), (claim, cause));
             }
         }
         if verdict == SliceVerdict::Complete {
             let cause = "a finished rollout has replaced its revision, and whenDeleted is Delete";
-            for claim in self.snapshot.claims.deleted_after_rollout(child) {
-                claims.insert(claim.meta.key.clone(), (claim.clone(), cause));
+            for claim in &deletable.after_rollout {
+                claims.insert(claim.meta.key.clone(), (claim, cause));
             }
         }
         if !claims.is_empty() {

@@ -2,15 +2,13 @@
 
 use std::sync::Arc;
 
-use lws_api::names::ds_label;
-
 use crate::cache::Cache;
 use crate::model::{Lws, Pod, StatefulSet};
 
 /// The pods that a LeaderWorkerSet (LWS) lacks.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Shortfall {
-    /// Whether the LWS or its DisaggregatedSet is in a rollout.
+    /// Whether the LWS or its DisaggregatedSet is in a rollout, or has Ordinal surge groups.
     pub(crate) is_rolling: bool,
     /// Whether the leader StatefulSet or Deployment has yet to create a leader.
     pub(crate) lacks_leaders: bool,
@@ -34,17 +32,15 @@ impl Shortfall {
             }
         }
         Self {
-            is_rolling: cache.peers_of(lws).any(|peer| is_rolling(peer, lws, cache)),
+            is_rolling: cache.is_rolling_out(lws)
+                || cache.peers_of(lws).any(|peer| has_surge(peer, cache)),
             lacks_leaders: cache.lacks_leaders(lws),
             incomplete_groups,
         }
     }
 }
 
-/// Returns whether `peer` has old or surge groups, or another DisaggregatedSet revision than `lws`.
-fn is_rolling(peer: &Lws, lws: &Lws, cache: &Cache) -> bool {
-    let leader_sts = cache.stateful_set(peer.key());
-    peer.status.record.is_updating()
-        || leader_sts.is_some_and(|sts| sts.replicas > peer.spec.replicas())
-        || peer.meta.label(ds_label::REVISION) != lws.meta.label(ds_label::REVISION)
+fn has_surge(lws: &Lws, cache: &Cache) -> bool {
+    let leader_sts = cache.stateful_set(lws.key());
+    leader_sts.is_some_and(|sts| sts.replicas > lws.spec.replicas())
 }

@@ -7,9 +7,9 @@
 //! The order needs no stored state. With free capacity, each group is scheduled at once and the
 //! next follows. See `docs/design/capacity.md`.
 //!
-//! Reclaiming cannot replace the order, because it needs a `capacityPolicy` and waits for a
-//! deadline. Outside a rollout, groups start together: a gated pod still counts against a quota,
-//! and a node autoscaler would see the pods of only one group at a time.
+//! Reclaiming cannot replace the order, because it is optional and waits for a deadline. Outside a
+//! rollout, groups start together: a gated pod still counts against a quota, and a node
+//! autoscaler would see the pods of only one group at a time.
 
 mod observe;
 pub(crate) mod quota;

@@ -83,7 +83,8 @@ fn failing_revision<'a>(
     timers: &Timers,
 ) -> Option<(&'a FailingRevision, String)> {
     let lws = &snapshot.lws;
-    let may_be_reclaimed = lws.spec.scheduling_deadline().is_some() || snapshot.stable.is_some();
+    let may_be_reclaimed =
+        lws.spec.scheduling_deadline().is_some() || lws.starts_new_groups_first();
     if let Some(new) = failing.iter().find(|it| it.revision == key)
         && may_be_reclaimed
         && !lws.was_ever_available(key)

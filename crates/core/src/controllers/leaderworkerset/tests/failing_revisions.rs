@@ -294,10 +294,12 @@ fn failing_revision_releases_its_capacity_after_a_minute_in_which_nothing_serves
 #[test]
 fn old_group_that_goes_down_during_a_rollout_keeps_its_revision() {
     let failing = |revision, since| set(json!([entry(revision, "CrashLoop", since)]));
-    let no_policy = set(json!([])).spec(json!({"capacityPolicy": null}));
+    let with_policy = |policy: Value| set(json!([])).spec(json!({"capacityPolicy": policy}));
+    let no_reclaims = with_policy(json!({"schedulingDeadlineSeconds": 0}));
     for (case, set, group, expected) in [
         ("restarts", set(json!([])), "old:loading@1", true),
-        ("no capacityPolicy", no_policy, "old:loading@1", false),
+        ("no policy", with_policy(Value::Null), "old:loading@1", true),
+        ("reclaims are off", no_reclaims, "old:loading@1", false),
         ("was down before", set(json!([])), "old:loading@-1", false),
         ("its fix fails", failing("new", 5), "old:loading@-1", true),
         ("has just failed", failing("old", 50), "old:loading@9", true),

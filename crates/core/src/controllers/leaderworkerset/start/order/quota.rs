@@ -43,7 +43,7 @@ pub(crate) fn has_reclaimed_quota(lws: &Lws, cache: &Cache) -> bool {
     reclaims::read(lws).is_some_and(|status| !status.groups.is_empty())
         && cache
             .leader_worker_sets_in(&lws.key().namespace)
-            .any(|set| set.exceeds_quota() && reclaims::deadline(set).is_some())
+            .any(|set| set.exceeds_quota() && cache.reclaims_capacity(set))
 }
 
 /// The new leaders that the pod webhook must deny, because they would stay gated and use quota that
