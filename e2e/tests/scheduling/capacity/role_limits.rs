@@ -9,8 +9,10 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use lws_api::names::ds_label;
 use lws_e2e::fixtures::capacity::rollouts::{BROKEN, Full, Rollout, all_finish};
-use lws_e2e::fixtures::capacity::{NEW, OLD, pod, wait_for_bound_pods, wait_for_only};
-use lws_e2e::fixtures::starts::{Start, has_failed, run_kubelets};
+use lws_e2e::fixtures::capacity::{
+    NEW, OLD, pod, wait_for_bound_pods, wait_for_only, wait_for_recovery, wait_for_unschedulable,
+};
+use lws_e2e::fixtures::starts::{Start, run_kubelets};
 use lws_e2e::{DsBuilder, Kind, LwsBuilder, Object, TestContext, on_shared_cluster};
 use lws_testenv::START_AFTER;
 use serde_json::json;
@@ -40,7 +42,8 @@ enum Case {
     HungPrefillInFullRack,
     HungPrefillOnSharedNode,
     /// The only node has this many GPUs.
-    DeadPrefill(u32),
+    DeadPrefill(u32, Start),
+    CrashOnFullNode,
     RaisedLimits,
     FullQueue,
     UnreadyInstall,
@@ -57,8 +60,10 @@ async fn rollout_stops_a_model_only_without_capacity_and_if_no_role_forbids_it()
         (Model::LlmD, Case::ScaleUpOnFullNode),
         (Model::LlmD, Case::HungPrefillInFullRack),
         (Model::LlmD, Case::HungPrefillOnSharedNode),
-        (Model::LlmD, Case::DeadPrefill(5)),
-        (Model::LlmD, Case::DeadPrefill(8)),
+        (Model::LlmD, Case::DeadPrefill(5, Start::LacksImage)),
+        (Model::LlmD, Case::DeadPrefill(8, Start::LacksImage)),
+        (Model::LlmD, Case::DeadPrefill(5, Start::Crashes)),
+        (Model::LlmD, Case::CrashOnFullNode),
         (Model::LlmD, Case::RaisedLimits),
         (Model::LlmD, Case::UnreadyInstall),
         (Model::LlmD, Case::MistypedInstall),
@@ -86,7 +91,10 @@ async fn rollout_stops_a_model_only_without_capacity_and_if_no_role_forbids_it()
                 hung_prefill_releases_capacity_for_its_replacement(run).await
             }
             Case::HungPrefillOnSharedNode => decode_gets_the_free_capacity_first(run).await,
-            Case::DeadPrefill(gpus) => fix_of_a_dead_prefill_gets_the_capacity(run, gpus).await,
+            Case::DeadPrefill(gpus, fault) => {
+                fix_of_a_dead_prefill_gets_the_capacity(run, gpus, fault).await
+            }
+            Case::CrashOnFullNode => old_decode_gets_its_capacity_back(run).await,
             Case::RaisedLimits => finishes_after_the_printed_command(run).await,
             Case::FullQueue => finishes_in_a_full_queue(run).await,
             Case::UnreadyInstall | Case::MistypedInstall => {
@@ -292,29 +300,45 @@ async fn finishes_after_the_printed_command(run: Run<'_>) -> Result<()> {
     wait_for_only(ctx, NEW, run.groups()).await
 }
 
-/// The old image is gone when prefill restarts. The new decode fits only in place of the old one,
-/// whose `maxUnavailable: 0` protects nothing that serves.
-async fn fix_of_a_dead_prefill_gets_the_capacity(run: Run<'_>, gpus: u32) -> Result<()> {
+/// The old prefill restarts, and has `fault` at every start. The new decode fits only in place of the
+/// old one, whose `maxUnavailable: 0` protects nothing that serves.
+async fn fix_of_a_dead_prefill_gets_the_capacity(
+    run: Run<'_>,
+    gpus: u32,
+    fault: Start,
+) -> Result<()> {
     let (ctx, old) = (run.ctx, Cell::new(Start::Loads));
     let scenario = async {
         ctx.add_gpu_nodes("a", 1, gpus).await?;
         ctx.apply(run.set(OLD).manual_readiness()).await?;
         wait_for_only(ctx, OLD, run.groups()).await?;
         ctx.wait_for_steady_state().await?;
-        old.set(Start::LacksImage);
+        old.set(fault);
         let crashed = old_pod(ctx, "prefill")?;
         ctx.restart_container(crashed.name(), "c").await?;
-        ctx.wait_for("the next prefill cannot pull its image", |state| {
-            let mut pods = state.all(Kind::Pod);
-            pods.any(|pod| pod.uid() != crashed.uid() && has_failed(pod))
+        ctx.wait_for("the old revision is failing", |state| {
+            let mut sets = state.all(Kind::Lws);
+            sets.any(|lws| lws.at("/status/failingRevisions/0").is_object())
         })
         .await?;
-        ctx.wait_for_steady_state().await?;
         ctx.apply(run.set(NEW)).await?;
         sleep(OVER_A_MINUTE).await;
         wait_for_only(ctx, NEW, run.groups()).await
     };
     run_kubelets(ctx, |_| old.get(), scenario).await
+}
+
+/// The node is full, so the pending new groups take the GPUs of the old decode when that crashes.
+async fn old_decode_gets_its_capacity_back(run: Run<'_>) -> Result<()> {
+    let ctx = run.ctx;
+    ctx.add_gpu_nodes("a", 1, 5).await?;
+    run.roll_out(OLD).await?;
+    ctx.apply(run.set(BROKEN)).await?;
+    sleep(OVER_A_MINUTE).await;
+    wait_for_unschedulable(ctx, run.groups()).await?;
+    let crashed = old_pod(ctx, "decode")?;
+    ctx.restart_container(crashed.name(), "c").await?;
+    wait_for_recovery(ctx, &crashed, run.groups()).await
 }
 
 async fn finishes_in_a_full_queue(run: Run<'_>) -> Result<()> {
