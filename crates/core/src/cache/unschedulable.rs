@@ -38,7 +38,7 @@ impl Cache {
     /// nodes. So during a rollout in which any role has that limit, no `capacityPolicy` is needed.
     // Tests: `old_role_gets_its_nodes_back_without_policies`,
     // `set_without_a_policy_takes_part_only_during_a_rollout_with_max_unavailable_0`.
-    pub(crate) fn reclaims_capacity(&self, lws: &Lws) -> bool {
+    pub fn reclaims_capacity(&self, lws: &Lws) -> bool {
         reclaims::deadline(lws).is_some()
             && (lws.spec.capacity_policy.is_some()
                 || (self.is_rolling_out(lws)
