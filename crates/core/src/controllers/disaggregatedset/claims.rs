@@ -30,7 +30,7 @@ pub struct DsClaims {
     owners: BTreeSet<Arc<str>>,
     /// The claims that the set owns although their role's `whenDeleted` is `Retain`.
     wrongly_owned: Vec<Arc<VolumeClaim>>,
-    /// What a rollout may do with the claims of each child, by the child's name.
+    /// The claims that a rollout can delete, by the name of their LeaderWorkerSet.
     of_children: BTreeMap<Arc<str>, ChildClaims>,
 }
 
