@@ -4,7 +4,6 @@
 //! API requests. The process can stop after any step, so every prefix of a plan must be safe.
 
 pub(crate) mod batch;
-mod cause;
 pub mod denial;
 pub mod dropped_fields;
 pub mod events;
@@ -24,8 +23,6 @@ mod step;
 
 use std::time::Duration;
 
-pub(crate) use self::cause::NODE_LOST;
-pub use self::cause::{FailureKind, PodFailureCause};
 use self::denial::ApiDenial;
 use self::events::Event;
 pub use self::intent::{Intent, OnAlreadyExists, Precondition, Propagation, Subresource};

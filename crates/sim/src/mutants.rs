@@ -409,7 +409,9 @@ fn mutate_step(mutant: Mutant, step: &mut Step) {
         ) if target.kind == Kind::PersistentVolumeClaim => {
             step.intent = delete(target, &precondition.uid);
         }
-        (DeletesRunningLeader, Reason::GroupFailed, _) => step.reason = Reason::LeaderTerminated,
+        (DeletesRunningLeader, Reason::GroupFailed, _) => {
+            step.reason = Reason::Removal("leader_terminated")
+        }
         (RemovesLiveSlice, Reason::RevisionRetired, _) => step.reason = Reason::SliceRemoved,
         _ => {}
     }

@@ -107,7 +107,7 @@ impl Cache {
                 (
                     &it.status.failing_revisions,
                     it.status.ready_replicas == 0,
-                    &it.status.state,
+                    &it.status.record,
                 )
             })
         {

@@ -22,13 +22,15 @@ use lws_api::failure::FailureAction;
 use lws_api::names::label;
 use strum::IntoEnumIterator;
 
-use crate::model::{Kind, Lws, NodeState, ObjectKey, Pod, StatefulSet, Target};
+use crate::model::{
+    FailureKind, Kind, Lws, NodeState, ObjectKey, Pod, PodFailureCause, StatefulSet, Target,
+};
 use crate::plan::events::{Action, Event};
 use crate::plan::ownership::check_owner;
 use crate::plan::scheduling_gate::WAITING;
 use crate::plan::{
-    FailureKind, Intent, Intervention, PodFailureCause, Precondition, Propagation, Reason,
-    RecordedFailure, Requirement, Step, Subresource,
+    Intent, Intervention, Precondition, Propagation, Reason, RecordedFailure, Requirement, Step,
+    Subresource,
 };
 
 /// A reason to delete a leader pod. Only `PodFailed` can count against `maxGroupRestarts`.
@@ -231,7 +233,7 @@ impl Removal<'_> {
             Self::LeaderExited(cause) => Rule {
                 guards: vec![],
                 deletion: Deletion::AfterFailure,
-                reason: Reason::LeaderTerminated,
+                reason: Reason::Removal("leader_terminated"),
                 counted_as: Some(after_failure(&cause.kind)),
                 failure: Some(cause),
             },
@@ -241,14 +243,14 @@ impl Removal<'_> {
                     Guard::NodeIs(&cause.node, *state),
                 ],
                 deletion: Deletion::AfterFailure,
-                reason: Reason::NodeLost,
+                reason: Reason::Removal("node_lost"),
                 counted_as: Some(Recreation::NodeLost.into()),
                 failure: Some(cause),
             },
             Self::SplitGang => Rule {
                 guards: vec![],
                 deletion: Deletion::WithWorkers,
-                reason: Reason::GroupSplit,
+                reason: Reason::Removal("group_split"),
                 counted_as: Some(Recreation::SplitGang.into()),
                 failure: None,
             },
@@ -298,7 +300,7 @@ impl Removal<'_> {
             Self::ScaledDown(sts) => Rule {
                 guards: vec![Guard::WorkloadUnchanged(sts)],
                 deletion: Deletion::IfUnchanged,
-                reason: Reason::GroupScaledDown,
+                reason: Reason::Removal("group_scaled_down"),
                 counted_as: None,
                 failure: None,
             },
@@ -307,7 +309,7 @@ impl Removal<'_> {
             Self::QuotaNeeded => Rule {
                 guards: vec![],
                 deletion: Deletion::IfUnchanged,
-                reason: Reason::QuotaNeeded,
+                reason: Reason::Removal("quota_needed"),
                 counted_as: None,
                 failure: None,
             },
@@ -322,7 +324,7 @@ impl Removal<'_> {
                     ])
                     .collect(),
                 deletion: Deletion::Force,
-                reason: Reason::PodUnreachable,
+                reason: Reason::Removal("pod_unreachable"),
                 counted_as: None,
                 failure: None,
             },
@@ -331,7 +333,7 @@ impl Removal<'_> {
             Self::WorkerStsHeldByFinalizer => Rule {
                 guards: vec![],
                 deletion: Deletion::IfUnchanged,
-                reason: Reason::WorkerStsHeldByFinalizer,
+                reason: Reason::Removal("worker_sts_held_by_finalizer"),
                 counted_as: None,
                 failure: None,
             },
@@ -551,7 +553,7 @@ impl Guard<'_> {
 pub(super) fn verify_node(name: &str, state: NodeState) -> Step {
     let node = Target::new(Kind::Node, ObjectKey::new("", name));
     Step::new(
-        Reason::NodeLost,
+        Reason::Removal("node_lost"),
         Intent::verify(node, Requirement::NodeState(state)),
     )
 }
@@ -581,5 +583,5 @@ fn verify_claim(lws: &Lws, pod: &Pod, claim: &str) -> Step {
         pod.node
     );
     let event = Event::warning(lws, "ForceDeleteSkipped", Action::Ignore, note).related(pod);
-    Step::new(Reason::PodUnreachable, intent).event_on_failure(event)
+    Step::new(Reason::Removal("pod_unreachable"), intent).event_on_failure(event)
 }

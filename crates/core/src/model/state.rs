@@ -76,12 +76,11 @@
 //! | DisaggregatedSet | `revision-hash-version` | [`has_hash_version`] | DS | DS | Assumes that upstream v0.10 or earlier, which hashed fewer fields, may have named the revisions |
 //! | Both sets | `group-identity`, `pod-termination-policy` | `admission::set::overrides::creation` | webhook | webhook, plugin | Reads an update that omits `groupIdentity` or `podTerminationPolicy` as a request for the default |
 //! | Both sets | `status.nodeFailures`, `status.avoidedNodes` | [`failure_log`] | group, capacity | group, capacity, webhook, plugin | Avoids no node when placing new pods |
-//! | Both sets | `status.dryRunFailure`, condition `Stalled` | `status::template_check` | LWS, DS | LWS, DS | Assumes that no dry run has rejected the template yet |
+//! | Both sets | `status.dryRunFailure` | `status::template_check` | LWS, DS | LWS, DS | Assumes that no dry run has rejected the template yet |
+//! | Both sets | `status.record` | `lws_api::record` | LWS, DS | all, webhook | Derives it from the conditions, as for a set that upstream has run |
 //!
-//! `status.state` is only for display, and no controller reads it back.
-//!
-//! The other conditions are read back by type, status, reason and transition time. A stored message
-//! is copied, or compared with the new one to avoid repeating an event or a status write.
+//! `status.state` and the conditions are only for display. They are read back only to write the next
+//! message, or to avoid repeating an event.
 
 mod annotated;
 pub mod compute_domain;

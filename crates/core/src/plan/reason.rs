@@ -71,17 +71,13 @@ pub enum Reason {
     /// The workers of a failed group are deleted with the short grace period
     /// `failurePolicy.crashGracePeriodSeconds`.
     GroupCrashed,
+    /// A group is removed for a reason that no other write shares. `controllers/removal.rs` gives
+    /// the name, so that a new reason needs no change here.
+    Removal(&'static str),
     /// A pod of the group failed.
     GroupFailed,
-    /// A leader with `groupIdentity: Hash` has the phase `Failed` or `Succeeded`. lws deletes it,
-    /// because its ReplicaSet does not.
-    LeaderTerminated,
-    /// The node of a pod of the group is not ready.
-    NodeLost,
     /// The leader is stuck terminating, so its workers are deleted.
     LeaderStuck,
-    /// The pod is stuck terminating on an unreachable or deleted node, and is force-deleted.
-    PodUnreachable,
     /// The group may not restart again, because of `maxGroupRestarts` or a `FailGroup` rule.
     #[strum(serialize = "budget_exhausted")]
     LimitReached,
@@ -98,9 +94,6 @@ pub enum Reason {
     /// A deleted owner is kept by another program's finalizer, so Kubernetes does not delete its
     /// dependents. lws deletes them itself.
     OwnerHeldByFinalizer,
-    /// An exited leader is deleted in the background, because its foreground deletion would wait
-    /// for a worker StatefulSet that another program's finalizer keeps.
-    WorkerStsHeldByFinalizer,
     /// lws removes its finalizer from the pods of a group that was not allowed to restart again.
     #[strum(serialize = "group_released")]
     GroupFinalized,
@@ -165,14 +158,6 @@ pub enum Reason {
     /// more.
     #[strum(serialize = "compute_domain_released")]
     ComputeDomainFinalized,
-    /// A group is recreated because its leader and workers are in different PodGroups.
-    GroupSplit,
-    /// A leader that has not started is deleted, because the groups ahead of it in the rollout need
-    /// its share of a ResourceQuota.
-    QuotaNeeded,
-    /// lws deletes a group above `replicas` itself, because the StatefulSet does not scale down
-    /// while it fails to create a pod.
-    GroupScaledDown,
     /// The controller of a StatefulSet is asked to retry the creation of a pod.
     CreateRetried,
     /// A group is deleted to free its nodes or quota, typically because it is only partially
@@ -189,6 +174,9 @@ pub enum Reason {
 impl Reason {
     /// Returns the value for logs and metric labels.
     pub fn as_str(self) -> &'static str {
-        self.into()
+        match self {
+            Self::Removal(name) => name,
+            reason => reason.into(),
+        }
     }
 }

@@ -7,9 +7,8 @@ use lws_api::names::annotation;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::PodFailureCause;
-use crate::model::Pod;
 use crate::model::state::{self, Annotation, UidBinding};
+use crate::model::{Pod, PodFailureCause};
 
 /// The content of the leader's `group-failure` annotation: a failure, and the action that
 /// `failurePolicy` selected for it.

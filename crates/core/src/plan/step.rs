@@ -1,8 +1,8 @@
 //! One write of a plan, with what follows from its success or failure.
 
 use super::events::{Action, Event, Reference};
-use super::{Intent, Intervention, PodFailureCause, Reason};
-use crate::model::Target;
+use super::{Intent, Intervention, Reason};
+use crate::model::{PodFailureCause, Target};
 
 /// One write with its reason, events and error policy.
 #[derive(Clone, Debug, PartialEq)]

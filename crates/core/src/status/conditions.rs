@@ -38,6 +38,9 @@ pub const RECONCILING: &str = "Reconciling";
 /// The desired state cannot be reached without user intervention. Tools may fail a release on it,
 /// so this is not for errors that a retry can resolve.
 pub const STALLED: &str = "Stalled";
+/// The reason of [`STALLED`] for a group that [exceeded its restart
+/// limit](crate::model::Pod::is_exhausted).
+pub(crate) const EXHAUSTED: &str = "ReplicaRestartBudgetExceeded";
 /// The user has paused the rollouts of the set.
 pub const PAUSED: &str = "Paused";
 /// The reason of [`PAUSED`].

@@ -4,17 +4,48 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use lws_api::record::{RolloutPhase, StatusRecord, WriteFailure};
 
-use super::conditions::{CLAIM_MISSING, ConditionDetail, FAILED_CREATE};
+use super::conditions::{CLAIM_MISSING, ConditionDetail, EXHAUSTED, FAILED_CREATE};
 use super::progress::DEADLINE_EXCEEDED;
 use super::template_check::TEMPLATE_REJECTED;
 use crate::model::clock;
 use crate::plan::denial::WebhookFailure;
 
+/// Why a set cannot reach its spec without the user, with the message of `Stalled`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Stall {
+    DeadlineExceeded(String),
+    Rejected(String),
+    Exhausted(String),
+}
+
+impl Stall {
+    /// Returns the stall that `phase` records, if any.
+    pub fn of(phase: RolloutPhase, message: String) -> Option<Self> {
+        match phase {
+            RolloutPhase::DeadlineExceeded => Some(Self::DeadlineExceeded(message)),
+            RolloutPhase::Rejected => Some(Self::Rejected(message)),
+            RolloutPhase::Exhausted => Some(Self::Exhausted(message)),
+            RolloutPhase::Unknown
+            | RolloutPhase::Idle
+            | RolloutPhase::Waiting
+            | RolloutPhase::Updating => None,
+        }
+    }
+
+    /// Returns the reason and message of the `Stalled` condition.
+    pub fn detail(&self) -> ConditionDetail {
+        match self {
+            Self::DeadlineExceeded(message) => ConditionDetail::new(DEADLINE_EXCEEDED, message),
+            Self::Rejected(message) => ConditionDetail::new(TEMPLATE_REJECTED, message),
+            Self::Exhausted(message) => ConditionDetail::new(EXHAUSTED, message),
+        }
+    }
+}
+
 /// What one reconcile has observed about a set.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Observations<'a> {
-    /// Why the set cannot reach its spec without the user.
-    pub stalled: Option<&'a ConditionDetail>,
+    pub stalled: Option<&'a Stall>,
     pub awaits_surge_eviction: bool,
     /// Whether old groups remain to be replaced.
     pub is_updating: bool,
@@ -25,10 +56,10 @@ pub(crate) struct Observations<'a> {
 impl Observations<'_> {
     /// Returns the record that follows `stored`, with the facts that both kinds of set have.
     pub fn record(self, stored: &StatusRecord, now: Timestamp) -> StatusRecord {
-        let phase = match self.stalled.map(|it| it.reason.as_str()) {
-            Some(DEADLINE_EXCEEDED) => RolloutPhase::DeadlineExceeded,
-            Some(TEMPLATE_REJECTED) => RolloutPhase::Rejected,
-            Some(_) => RolloutPhase::Exhausted,
+        let phase = match self.stalled {
+            Some(Stall::DeadlineExceeded(_)) => RolloutPhase::DeadlineExceeded,
+            Some(Stall::Rejected(_)) => RolloutPhase::Rejected,
+            Some(Stall::Exhausted(_)) => RolloutPhase::Exhausted,
             None if self.awaits_surge_eviction => RolloutPhase::Waiting,
             None if self.is_updating => RolloutPhase::Updating,
             None => RolloutPhase::Idle,

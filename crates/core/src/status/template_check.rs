@@ -17,10 +17,9 @@ use lws_api::record::RolloutPhase;
 use lws_api::template::PodTemplate;
 use serde_json::{Value, json};
 
-use crate::model::Timers;
 use crate::model::identity::group_key;
 use crate::model::json::list_at;
-use crate::model::{Kind, Lws, Meta, Pod, Target, clock, wire};
+use crate::model::{Kind, Lws, Meta, Pod, Target, Timers, clock, wire};
 use crate::plan::denial::ApiDenial;
 use crate::plan::dropped_fields::ExpectedTemplate;
 use crate::plan::events::{Action, Event, Reference};
@@ -35,7 +34,7 @@ use crate::resources::leader_template::LeaderTemplate;
 use crate::resources::requests::Requests;
 use crate::resources::worker_sts::{WorkerSts, worker_sts};
 use crate::revision::normalize;
-use crate::status::conditions::{ConditionDetail, STALLED, find_changed, find_true};
+use crate::status::conditions::{STALLED, find_changed, find_true};
 
 /// Reason of the `Stalled` condition while the API server rejects a template.
 pub const TEMPLATE_REJECTED: &str = "TemplateRejected";
@@ -68,8 +67,8 @@ impl Rejection {
 /// The status fields that report the dry runs of a revision.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Report {
-    /// The reason and message of the `Stalled` condition.
-    pub stalled: Option<ConditionDetail>,
+    /// Why the template is rejected, if it is.
+    pub rejection: Option<String>,
     /// The next `status.dryRunFailure`, or `None` to remove it.
     pub failure: Option<DryRunFailure>,
 }
@@ -87,7 +86,7 @@ impl Report {
                 invalid: rejection.as_ref().is_some_and(|found| found.is_permanent),
                 first_error_time,
             }),
-            stalled: rejection.map(|found| ConditionDetail::new(TEMPLATE_REJECTED, found.message)),
+            rejection: rejection.map(|found| found.message),
         }
     }
 }

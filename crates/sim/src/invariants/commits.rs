@@ -395,20 +395,22 @@ fn check_pod(
     }
     // The manager never scales down by deleting pods. Kubernetes selects those.
     match context.reason {
-        Some(Reason::LeaderTerminated) if !is_live(pod) => Ok(()),
+        Some(Reason::Removal("leader_terminated")) if !is_live(pod) => Ok(()),
         Some(Reason::OrphanObsolete) if controller(pod).is_none() && !is_leader(pod) => Ok(()),
-        Some(Reason::QuotaNeeded) if has_replacement_gate(pod) => Ok(()),
-        Some(Reason::GroupScaledDown) if is_above_replicas(store, pod) => Ok(()),
-        Some(Reason::GroupSplit) => Ok(()),
-        Some(Reason::WorkerStsHeldByFinalizer)
+        Some(Reason::Removal("quota_needed")) if has_replacement_gate(pod) => Ok(()),
+        Some(Reason::Removal("group_scaled_down")) if is_above_replicas(store, pod) => Ok(()),
+        Some(Reason::Removal("group_split")) => Ok(()),
+        Some(Reason::Removal("worker_sts_held_by_finalizer"))
             if commit.before.as_deref().is_some_and(is_terminating) =>
         {
             Ok(())
         }
         // `capacity::check_commit` has verified the reason.
         Some(Reason::GroupReclaimed) => Ok(()),
-        Some(Reason::NodeLost) if has_group_lost_node(store, history, uid(pod)) => Ok(()),
-        Some(Reason::PodUnreachable)
+        Some(Reason::Removal("node_lost")) if has_group_lost_node(store, history, uid(pod)) => {
+            Ok(())
+        }
+        Some(Reason::Removal("pod_unreachable"))
             if commit.before.as_deref().is_some_and(is_terminating)
                 && has_lost_node(store, |other| uid(other) == uid(pod)) =>
         {

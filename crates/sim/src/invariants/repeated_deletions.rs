@@ -179,7 +179,7 @@ fn is_outside_event(commit: &Commit, context: &WriteContext) -> bool {
 /// Returns whether lws deletes a pod because its group has failed. A missed deadline shows in no
 /// earlier write.
 fn is_recovery(reason: Reason) -> bool {
-    matches!(reason, Reason::GroupFailed | Reason::NodeLost)
+    matches!(reason, Reason::GroupFailed | Reason::Removal("node_lost"))
 }
 
 /// A failed image pull is no new failure, because every replacement repeats it within moments.

@@ -105,7 +105,7 @@ impl History {
         let is_justified = match context.reason {
             Some(Reason::GroupReclaimed) => allows_reclaims(spec(store, pod)),
             Some(Reason::GroupBlocksRollout) => !is_updated(store, pod),
-            Some(Reason::GroupScaledDown) => true,
+            Some(Reason::Removal("group_scaled_down")) => true,
             _ => node_name(pod).is_none() || follows_leader,
         };
         if is_justified {

@@ -17,13 +17,13 @@ use super::events;
 use super::output::DsPlan;
 use super::snapshot::DsSnapshot;
 use super::targets::DesiredRole;
-use crate::model::Timers;
-use crate::model::{Kind, Target};
+use crate::model::{Kind, Target, Timers};
 use crate::plan::outcome::Outcome;
 use crate::plan::{Intent, Plan, Precondition, Purpose, Reason, Step};
 use crate::policies::disruption::budget;
 use crate::status::conditions::{ConditionDetail, surge_eviction_wait_event};
 use crate::status::patch::ds_status_patch;
+use crate::status::record::Stall;
 use crate::status::template_check;
 
 /// Returns the status patches that follow the execution of `plan`, scalers first.
@@ -74,7 +74,7 @@ fn status_steps(
             snapshot,
             &status_input.desired,
             failure,
-            dry_run.stalled,
+            dry_run.rejection.map(Stall::Rejected),
             status_input.remedy.as_deref(),
             timers,
         )
@@ -96,7 +96,7 @@ fn ds_status(
     snapshot: &DsSnapshot,
     desired: &[DesiredRole],
     failure: Option<ConditionDetail>,
-    stalled: Option<ConditionDetail>,
+    stalled: Option<Stall>,
     remedy: Option<&str>,
     timers: &Timers,
 ) -> DisaggregatedSetStatus {

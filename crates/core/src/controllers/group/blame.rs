@@ -42,7 +42,7 @@ pub(super) fn record(
     {
         return None;
     }
-    let failure = match detected.filter(|it| it.kind.is_deadline()) {
+    let failure = match detected.filter(|it| it.kind.rule().class.is_deadline()) {
         Some(deadline) => {
             let (pods, cause) = (Vec::from_iter(group.members()), deadline.cause());
             missed_deadline(&pods, deadline.pod, group.lws, cause.reason())?

@@ -15,10 +15,9 @@ use super::node_loss::LostPod;
 use super::snapshot::{GroupSnapshot, was_worker_of};
 use super::{leader_exit, rules};
 use crate::cache::{Tombstone, leader_name};
-use crate::model::Timers;
 use crate::model::state::{self, WorkerRecord};
-use crate::model::{GroupView, Lws, Phase, Pod, Uid};
-use crate::plan::{FailureKind, PlanError};
+use crate::model::{FailureKind, GroupView, Lws, Phase, Pod, Timers, Uid};
+use crate::plan::PlanError;
 
 /// Under `RecreateGroupAfterStart`, a group that has not started fails once kubelets have rejected
 /// the same worker this many times.

@@ -12,8 +12,10 @@ use super::{recreate, steps};
 use crate::controllers::hash_leaders::{is_replaced, is_surplus};
 use crate::controllers::removal::Removal;
 use crate::model::state::RestartCounts;
-use crate::model::{Deployment, FOREGROUND_FINALIZER, Lws, Pod, StatefulSet, state};
-use crate::plan::{PlanError, PodFailureCause, Reason, Step};
+use crate::model::{
+    Deployment, FOREGROUND_FINALIZER, Lws, Pod, PodFailureCause, StatefulSet, state,
+};
+use crate::plan::{PlanError, Reason, Step};
 
 /// The next action on a group that is [exhausted](Pod::is_exhausted) (may not restart again).
 pub(super) enum Exhausted<'a> {

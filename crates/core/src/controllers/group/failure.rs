@@ -7,8 +7,7 @@ use lws_api::failure::{FailureAction, RecentFailure};
 use lws_api::names::label;
 
 use crate::model::state::recent_failures::truncate;
-use crate::model::{Lws, Pod, Restart, state};
-use crate::plan::{FailureKind, PodFailureCause};
+use crate::model::{FailureKind, Lws, Pod, PodFailureCause, Restart, state};
 
 /// The failure of one pod, and the action that `failurePolicy` selects for it.
 #[derive(Clone, Debug, PartialEq)]

@@ -16,10 +16,8 @@ use super::failure::{PodFailure, status_entry};
 use super::respond::remaining_backoff;
 use super::rules;
 use super::snapshot::GroupSnapshot;
-use crate::model::Timers;
 use crate::model::state::RestartCounts;
-use crate::model::{Pod, Uid};
-use crate::plan::FailureKind;
+use crate::model::{FailureKind, Pod, Timers, Uid};
 
 /// How long the cache remembers a failed, deleted leader while no replacement appears. After a
 /// scale-down, for example, none ever does.

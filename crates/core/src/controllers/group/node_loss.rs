@@ -21,10 +21,12 @@ use super::context::GroupContext;
 use super::snapshot::GroupSnapshot;
 use super::steps;
 use crate::controllers::removal::{Removal, verify_node};
-use crate::model::Timers;
 use crate::model::membership::{is_leader, is_worker};
-use crate::model::{FOREGROUND_FINALIZER, Lws, NodeState, Phase, Pod, StatefulSet};
-use crate::plan::{FailureKind, NODE_LOST, OnError, PodFailureCause, Reason, Requirement, Step};
+use crate::model::{
+    FOREGROUND_FINALIZER, FailureKind, Lws, NODE_LOST, NodeState, Phase, Pod, PodFailureCause,
+    StatefulSet, Timers,
+};
+use crate::plan::{OnError, Reason, Requirement, Step};
 use crate::policies::capacity::node_pool::has_explicit_delay;
 
 /// A pod on a *lost* node: one that is not Ready or was deleted.

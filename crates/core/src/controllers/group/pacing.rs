@@ -18,8 +18,7 @@ use lws_api::names::label;
 
 use crate::cache::{Cache, RoleScope};
 use crate::controllers::stored_revisions::{by_key, restore};
-use crate::model::state::recent_failures::{STARTUP_DEADLINE_EXCEEDED, UNREADY_DEADLINE_EXCEEDED};
-use crate::model::{GroupView, IgnoredContainers, Lws, ObjectKey, Pod, state};
+use crate::model::{FailureKind, GroupView, IgnoredContainers, Lws, ObjectKey, Pod, state};
 use crate::plan::RecordedFailure;
 
 /// If all groups of a set miss a deadline together, their recreations are spread over about this
@@ -64,13 +63,16 @@ impl PacingSnapshot {
             return None;
         }
         let was_ready = state::was_ready(&leader.meta);
-        let (deadline, reason) = if was_ready {
+        let (deadline, kind) = if was_ready {
             (
                 policy.unready_deadline_seconds()?,
-                UNREADY_DEADLINE_EXCEEDED,
+                FailureKind::UnreadyDeadline,
             )
         } else {
-            (policy.startup_deadline_seconds?, STARTUP_DEADLINE_EXCEEDED)
+            (
+                policy.startup_deadline_seconds?,
+                FailureKind::StartupDeadline,
+            )
         };
         if !was_ready && (!leader.is_bound() || !workers.iter().all(|pod| pod.is_bound())) {
             return None;
@@ -102,7 +104,7 @@ impl PacingSnapshot {
             other_group,
             last_recreation: sets
                 .iter()
-                .filter_map(|set| last_recreation(set, reason, cache))
+                .filter_map(|set| last_recreation(set, kind.reason(), cache))
                 .max(),
             latest_start: leaders
                 .filter(|other| state::was_ready(&other.meta))

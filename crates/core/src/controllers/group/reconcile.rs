@@ -19,11 +19,10 @@ use super::{
 };
 use crate::cache::Cache;
 use crate::controllers::removal::Removal;
-use crate::model::Timers;
 use crate::model::state::Restart;
-use crate::model::{EVICTED, Kind, Lws, ObjectKey, Pod, Uid, state};
+use crate::model::{EVICTED, FailureKind, Kind, Lws, ObjectKey, Pod, Timers, Uid, state};
 use crate::plan::ownership::check_owner;
-use crate::plan::{FailureKind, Plan, PlanError, Reason, RecordedFailure};
+use crate::plan::{Plan, PlanError, Reason, RecordedFailure};
 
 /// The result of planning a group.
 #[derive(Clone, Debug, Default, PartialEq)]

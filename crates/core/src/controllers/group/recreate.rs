@@ -68,7 +68,12 @@ fn crash_grace_period(group: &GroupContext<'_>, removal: &Removal<'_>) -> Option
     let seconds = group.failure_policy()?.crash_grace_period_seconds()?;
     let recorded = RecordedFailure::read(group.leader).map(|recorded| recorded.cause);
     let cause = recorded.as_ref().or(removal.cause())?;
-    cause.kind.rule().is_crash.then_some(seconds.unsigned_abs())
+    cause
+        .kind
+        .rule()
+        .class
+        .ends_requests()
+        .then_some(seconds.unsigned_abs())
 }
 
 /// Shortens the grace period in the worker StatefulSet's template, because the StatefulSet may

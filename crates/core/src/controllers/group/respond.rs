@@ -15,15 +15,11 @@ use super::context::GroupContext;
 use super::failure::PodFailure;
 use super::steps;
 use crate::controllers::removal::verify_failure_policy;
-use crate::model::Timers;
 use crate::model::state::RestartCounts;
-use crate::model::{Kind, Pod, Target, state};
+use crate::model::{FailureKind, Kind, Pod, PodFailureCause, Target, Timers, state};
 use crate::plan::events::Action;
 use crate::plan::metadata_patch::MetadataPatch;
-use crate::plan::{
-    FailureKind, Intent, Intervention, PlanError, PodFailureCause, Precondition, Reason,
-    RecordedFailure, Step,
-};
+use crate::plan::{Intent, Intervention, PlanError, Precondition, Reason, RecordedFailure, Step};
 
 const DEFAULT_BASE_SECONDS: u64 = 10;
 const DEFAULT_CAP_SECONDS: u64 = 300;
@@ -189,7 +185,7 @@ pub(super) fn record_failure(
     // unready, because it may have recovered. For a leader, the precondition of the patch below
     // does the same.
     // Test: `deadline_checks_that_the_worker_is_still_unready`.
-    if failed.kind.is_deadline() && !failed.pod.is_leader() {
+    if failed.kind.rule().class.is_deadline() && !failed.pod.is_leader() {
         steps.push(steps::verify_unready(failed.pod));
     }
     // For an evicted leader, use the time of the eviction. `status.recentFailures` may already list

@@ -17,11 +17,12 @@ use super::snapshot::GroupSnapshot;
 use super::sync::{self, GroupSync};
 use super::{node_loss, rejection};
 use crate::controllers::removal::{ReclaimPurpose, Removal, UnscheduledPart};
-use crate::model::Timers;
 use crate::model::membership::is_leader;
 use crate::model::state::{RestartCounts, reclaims};
-use crate::model::{FOREGROUND_FINALIZER, Group, Lws, Pod, StatefulSet, Uid, state};
-use crate::plan::{FailureKind, PlanError, Reason, RecordedFailure};
+use crate::model::{
+    FOREGROUND_FINALIZER, FailureKind, Group, Lws, Pod, StatefulSet, Timers, Uid, state,
+};
+use crate::plan::{PlanError, Reason, RecordedFailure};
 use crate::resources::affinity::colocation_topology;
 
 /// How often to recheck a failed group that `RecreateGroupAfterStart` keeps until all its pods have

@@ -34,9 +34,8 @@ use super::steps::write_restart_counts;
 use super::template::selection::TemplateSource;
 use super::{events, hash, ordinal, stop};
 use crate::controllers::stored_revisions::by_key;
-use crate::model::Timers;
 use crate::model::state::{RestartCounts, is_lws_paused, recent_failures};
-use crate::model::{Deployment, Kind, Lws, Revision, StatefulSet, Target, wire};
+use crate::model::{Deployment, Kind, Lws, Revision, StatefulSet, Target, Timers, wire};
 use crate::plan::events::{Action, Event};
 use crate::plan::outcome::Outcome;
 use crate::plan::ownership::check_owner;
@@ -44,6 +43,7 @@ use crate::plan::{FailedWrite, Intent, Precondition, Purpose, Reason, Step, Writ
 use crate::policies::disruption::budget;
 use crate::status::conditions::surge_eviction_wait_event;
 use crate::status::patch::lws_status_patch;
+use crate::status::record::Stall;
 use crate::status::{history, template_check};
 
 /// The writes that conclude a reconcile.
@@ -96,10 +96,10 @@ pub fn plan_status(
     let dry_run = results
         .dry_run
         .report(key, stored_failure, plan.rejection.as_ref(), timers);
-    let is_rejected = dry_run.stalled.is_some();
+    let is_rejected = dry_run.rejection.is_some();
     summary.dry_run_failure = dry_run.failure;
     if is_rejected {
-        summary.stalled = dry_run.stalled;
+        summary.stalled = dry_run.rejection.map(Stall::Rejected);
     } else {
         summary.progress = track_progress(snapshot, status_input, &summary, timers);
     }
@@ -120,7 +120,8 @@ pub fn plan_status(
         reported_write.as_ref(),
     );
     if summary.stalled.is_none() {
-        summary.stalled = summary.missed_deadline(lws, timers);
+        let missed = summary.missed_deadline(lws, timers);
+        summary.stalled = missed.map(|it| Stall::DeadlineExceeded(it.message));
     }
 
     // Advance `observedGeneration` for a rejected template too, because Helm and Flux ignore

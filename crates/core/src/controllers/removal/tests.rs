@@ -1,5 +1,5 @@
 use super::*;
-use crate::plan::FailureKind;
+use crate::model::FailureKind;
 use crate::testing::{default_lws, deletes_only_if_unchanged, leader, leader_sts, worker};
 
 /// Describes a step as the kind that it checks, or as the options of its deletion.

@@ -2,14 +2,8 @@
 
 use lws_api::failure::{MAX_RECENT_FAILURES, RecentFailure};
 
-use crate::model::is_voluntary_disruption;
+use crate::model::FailureClass;
 
-/// The failure reason for a worker pod that disappeared while the controller was not running.
-pub(crate) const WORKER_LOST: &str = "WorkerLost";
-/// The failure reason for a group that is recreated because it exceeded `unreadyDeadlineSeconds`.
-pub(crate) const UNREADY_DEADLINE_EXCEEDED: &str = "UnreadyDeadlineExceeded";
-/// The failure reason for a group that is recreated because it exceeded `startupDeadlineSeconds`.
-pub(crate) const STARTUP_DEADLINE_EXCEEDED: &str = "StartupDeadlineExceeded";
 const MAX_MESSAGE_CHARS: usize = 256;
 
 /// Merges two lists of failures, newest first and without duplicates. If the result is too long,
@@ -21,25 +15,27 @@ pub(crate) fn merge(known: &[RecentFailure], new: &[RecentFailure]) -> Vec<Recen
     all.sort_by(|a, b| b.time.cmp(&a.time).then_with(|| a.pod.cmp(&b.pod)));
     all.dedup_by(|a, b| a.time == b.time && a.pod == b.pod);
     while all.len() > MAX_RECENT_FAILURES
-        && let Some(oldest) = all.iter().rposition(may_be_eviction)
+        && let Some(oldest) = all.iter().rposition(is_eviction)
     {
         all.remove(oldest);
     }
-    // Always keep the latest missed unready deadline and the latest missed startup deadline, even
-    // if crashes fill the list. lws needs their times to limit how often it recreates groups for
-    // these deadlines.
-    let pacing = [UNREADY_DEADLINE_EXCEEDED, STARTUP_DEADLINE_EXCEEDED]
-        .map(|reason| all.iter().position(|it| it.reason == reason));
+    // Always keep the latest failure for each deadline, even if crashes fill the list. lws needs its
+    // time to limit how often it recreates groups for that deadline.
+    let pacing: Vec<usize> = all
+        .iter()
+        .filter(|it| FailureClass::of(it).is_deadline())
+        .filter_map(|it| all.iter().position(|first| first.reason == it.reason))
+        .collect();
     for index in (0..all.len()).rev() {
-        if all.len() > MAX_RECENT_FAILURES && !pacing.contains(&Some(index)) {
+        if all.len() > MAX_RECENT_FAILURES && !pacing.contains(&index) {
             all.remove(index);
         }
     }
     all
 }
 
-fn may_be_eviction(failure: &RecentFailure) -> bool {
-    is_voluntary_disruption(&failure.reason) || failure.reason == WORKER_LOST
+fn is_eviction(failure: &RecentFailure) -> bool {
+    FailureClass::of(failure) == FailureClass::Eviction
 }
 
 /// Formats a failure, as in `Pod llm-0-1 on node a failed (OOMKilled, container c, exit code 137)`.
@@ -91,8 +87,8 @@ mod tests {
     fn full_list_drops_evictions_first_and_keeps_the_last_missed_deadline() {
         for (first, later) in [
             ("OOMKilled", "EvictionByEvictionAPI"),
-            (UNREADY_DEADLINE_EXCEEDED, "Error"),
-            (STARTUP_DEADLINE_EXCEEDED, UNREADY_DEADLINE_EXCEEDED),
+            ("UnreadyDeadlineExceeded", "Error"),
+            ("StartupDeadlineExceeded", "UnreadyDeadlineExceeded"),
         ] {
             let failure = |second: i64| RecentFailure {
                 reason: match second {

@@ -356,7 +356,8 @@ fn failed_verify_step_skips_the_rest_of_its_batch_without_a_retry() {
             target: target("data"),
             requirement: crate::plan::Requirement::SharedClaim,
         };
-        let verify = Step::new(Reason::PodUnreachable, intent).on_error(OnError::SkipBatch);
+        let verify =
+            Step::new(Reason::Removal("pod_unreachable"), intent).on_error(OnError::SkipBatch);
         let mut executor = Executor::new(vec![
             verify,
             delete(),

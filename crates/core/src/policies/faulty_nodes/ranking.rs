@@ -7,10 +7,8 @@ use std::time::Duration;
 use jiff::{SignedDuration, Timestamp};
 use lws_api::capacity::{MAX_AVOIDED_NODES, NodeFailure};
 
-use crate::model::KUEUE_TIMEOUT;
-use crate::model::Timers;
 use crate::model::state::failure_log::FailureLog;
-use crate::model::state::recent_failures::STARTUP_DEADLINE_EXCEEDED;
+use crate::model::{FailureClass, KUEUE_TIMEOUT, Timers};
 
 /// The nodes that the new pods of a set avoid, sorted by failure score, worst first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -107,10 +105,9 @@ impl<'a> NodeRanking<'a> {
 fn counts<'a>(failures: impl Iterator<Item = &'a NodeFailure>) -> BTreeMap<&'a str, i32> {
     let mut counts: BTreeMap<&str, i32> = BTreeMap::new();
     for failure in failures {
-        let weight = match failure.reason.as_str() {
-            STARTUP_DEADLINE_EXCEEDED | KUEUE_TIMEOUT => 2,
-            _ => 1,
-        };
+        let is_slow = FailureClass::of_reason(&failure.reason) == FailureClass::SlowStart
+            || failure.reason == KUEUE_TIMEOUT;
+        let weight = if is_slow { 2 } else { 1 };
         for node in failure.against() {
             *counts.entry(node).or_default() += weight;
         }

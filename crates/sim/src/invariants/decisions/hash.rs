@@ -9,8 +9,7 @@ use lws_api::names::{annotation, label};
 use lws_core::controllers::group::GroupSnapshot;
 use lws_core::controllers::leaderworkerset::LwsSnapshot;
 use lws_core::controllers::leaderworkerset::limits::RolloutLimits;
-use lws_core::model::Timers;
-use lws_core::model::{Kind, Pod};
+use lws_core::model::{Kind, Pod, Timers};
 use lws_core::plan::{Intent, Reason, Step};
 
 use super::{Invariant, Violation, allowed_eviction_surge, eviction_surge, leader_workload};
@@ -49,7 +48,10 @@ pub(super) fn check_lws_plan(
         // `invariants::commits` verifies that a pod that is deleted as an obsolete orphan is a
         // worker without an owner, and that a pod that is deleted to free quota is gated.
         is_pod
-            && !matches!(step.reason, Reason::OrphanObsolete | Reason::QuotaNeeded)
+            && !matches!(
+                step.reason,
+                Reason::OrphanObsolete | Reason::Removal("quota_needed")
+            )
             && matches!(step.intent, Intent::Delete { .. })
     };
     if let Some(step) = steps.iter().find(deletes_pod) {

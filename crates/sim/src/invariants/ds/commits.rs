@@ -45,7 +45,7 @@ pub fn check_commit(
     }
     if matches!(
         context.reason,
-        Some(Reason::QuotaNeeded | Reason::GroupReclaimed)
+        Some(Reason::Removal("quota_needed") | Reason::GroupReclaimed)
     ) && commit.key.kind == Kind::Pod
     {
         history.displaced.insert(uid(&commit.object).to_owned());

@@ -13,8 +13,7 @@ use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
 use crate::controllers::disaggregatedset::sub_roles;
 use crate::controllers::disaggregatedset::targets::{DesiredRole, unresolved};
 use crate::controllers::disaggregatedset::timing;
-use crate::model::Timers;
-use crate::model::state;
+use crate::model::{Timers, state};
 use crate::plan::batch::truncate_messages;
 use crate::status::conditions::{
     AVAILABLE, ConditionDetail, NODE_LOST, PAUSED, PODS_FAILING, PODS_STUCK, PODS_WAITING,
@@ -24,7 +23,7 @@ use crate::status::conditions::{
 };
 use crate::status::message::{MAX_SENTENCES, sentences, with_detail, with_effect};
 use crate::status::progress::exceeded;
-use crate::status::record::Observations;
+use crate::status::record::{Observations, Stall};
 use crate::status::state::{SetFacts, SetState};
 
 /// The maximum number of children that one condition message quotes.
@@ -48,35 +47,36 @@ pub(super) struct DsHealth {
     /// Set if the progress deadline has passed.
     expired: Option<ConditionDetail>,
     /// Set if the rollout is not expected to finish without the user's help.
-    stalled: Option<ConditionDetail>,
+    stalled: Option<Stall>,
     /// The next `status.rolloutProgress`.
     pub progress: Option<RolloutProgress>,
 }
 
 impl DsHealth {
-    /// Derives the set's health from the role counts in `entries` and the conditions of the current
-    /// revision's children. The `failure` and `stalled` arguments take precedence over the
-    /// children's conditions.
+    /// Derives the set's health from the role counts in `entries` and the `status.record` of the
+    /// current revision's children, whose conditions supply only the messages. The `failure` and
+    /// `stalled` arguments take precedence over those of the children.
     pub fn assess(
         snapshot: &DsSnapshot,
         entries: &[ReplicaStatus],
         desired: &[DesiredRole],
         failure: Option<ConditionDetail>,
-        stalled: Option<ConditionDetail>,
+        stalled: Option<Stall>,
         remedy: Option<&str>,
         timers: &Timers,
     ) -> Self {
-        let stalled = stalled.or_else(|| child_condition(snapshot, STALLED));
-        let child_failure = child_condition(snapshot, REPLICA_FAILURE);
+        let stalled = stalled.or_else(|| current_children(snapshot).find_map(stall_of));
+        let child_failure = current_children(snapshot).find_map(write_failure_of);
         // If new pods are failing, omit the advice to raise `maxUnavailable`. More capacity would
         // not fix them, so following it would only cause an outage.
-        let remedy = remedy.filter(|_| child_condition(snapshot, PODS_FAILING).is_none());
+        let remedy =
+            remedy.filter(|_| first_condition(current_children(snapshot), PODS_FAILING).is_none());
         // Even if all counts match the spec, the rollout is not complete while it is stalled or a
         // child reports `ReplicaFailure`.
         let pending = pending(snapshot, entries, desired)
             .map(|detail| with_child_reports(detail, snapshot, remedy))
             .or_else(|| awaiting_min_ready(snapshot, entries))
-            .or_else(|| stalled.clone())
+            .or_else(|| stalled.as_ref().map(Stall::detail))
             .or_else(|| child_failure.clone());
         let pending = if snapshot.awaits_surge_eviction(timers) && !snapshot.is_paused() {
             Some(ConditionDetail::waiting_for_surge_eviction())
@@ -96,8 +96,11 @@ impl DsHealth {
             let message = with_effect(&missed.message, &detail.message);
             expired = Some(ConditionDetail::new(&missed.reason, message));
         }
+        let missed = expired
+            .clone()
+            .map(|it| Stall::DeadlineExceeded(it.message));
         Self {
-            stalled: stalled.or_else(|| expired.clone()),
+            stalled: stalled.or(missed),
             pending,
             failure,
             expired,
@@ -171,6 +174,7 @@ pub(super) fn conditions(
     // Report `PodsFailing` only for the current revision, so that an old failure is not blamed on
     // the rollout that fixes it.
     let failing = first_condition(snapshot.target_children(), PODS_FAILING);
+    let stalled = health.stalled.as_ref().map(Stall::detail);
     let mut conditions = stored.clone();
     for (kind, desired) in [
         (PROGRESSING, health.progressing(stored)),
@@ -178,7 +182,7 @@ pub(super) fn conditions(
         ("SubRolesAssigned", assignment(snapshot)),
         ("MinimumReplicasAvailable", Some(minimum(entries))),
         (RECONCILING, health.reconciling()),
-        (STALLED, while_true(health.stalled.as_ref())),
+        (STALLED, while_true(stalled.as_ref())),
         (REPLICA_FAILURE, while_true(health.failure.as_ref())),
         (NODE_LOST, while_true(node_lost.as_ref())),
         (PODS_STUCK, while_true(stuck.as_ref())),
@@ -421,20 +425,27 @@ fn lost_groups(snapshot: &DsSnapshot) -> Vec<ConditionDetail> {
         .collect()
 }
 
-/// Finds a True condition of type `kind` on a child of the current revision. Old children are
-/// ignored, so that their failure is not blamed on the rollout that fixes it.
-fn child_condition(snapshot: &DsSnapshot, kind: &str) -> Option<ConditionDetail> {
+/// Returns the children of the current revision whose status is up to date. Old children are left
+/// out, so that their failure is not blamed on the rollout that fixes it.
+fn current_children(snapshot: &DsSnapshot) -> impl Iterator<Item = &DsChild> {
     let current = snapshot.target_children().filter(|child| {
         !child.is_terminating() && child.lws.status.observed_generation >= child.lws.meta.generation
     });
     // Ignore an available child that is starting a replacement for a group that is to be evicted.
     // If a quota rejects the replacement, the set still has all its groups.
-    let is_available_during_surge_eviction =
-        |child: &DsChild| child.lws.has_surge_eviction() && child.lws.status.record.available;
-    first_condition(
-        current.filter(|child| !is_available_during_surge_eviction(child)),
-        kind,
-    )
+    current.filter(|child| !(child.lws.has_surge_eviction() && child.lws.status.record.available))
+}
+
+// Test: `phase_follows_the_record_of_a_child_and_not_its_conditions`.
+fn stall_of(child: &DsChild) -> Option<Stall> {
+    let message = quote_condition(child, STALLED).map(|it| it.message);
+    Stall::of(child.lws.status.record.phase, message.unwrap_or_default())
+}
+
+fn write_failure_of(child: &DsChild) -> Option<ConditionDetail> {
+    let unexplained = || ConditionDetail::new(REPLICA_FAILURE, "");
+    let detail = || quote_condition(child, REPLICA_FAILURE).unwrap_or_else(unexplained);
+    child.lws.status.record.write_failure.map(|_| detail())
 }
 
 fn first_condition<'a>(

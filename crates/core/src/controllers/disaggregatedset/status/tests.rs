@@ -450,6 +450,31 @@ fn reconciling_and_stalled_follow_the_children_of_the_target_revision() {
 }
 
 #[test]
+fn phase_follows_the_record_of_a_child_and_not_its_conditions() {
+    let shown = [STALLED, REPLICA_FAILURE].map(|kind| condition(kind, "True", "Edited", 1));
+    for (record, conditions, expected) in [
+        (json!({"phase": "Idle"}), json!(shown), ("Idle", true)),
+        (
+            json!({"phase": "Exhausted"}),
+            json!([]),
+            ("Exhausted", false),
+        ),
+        (
+            json!({"phase": "Idle", "writeFailure": "Other"}),
+            json!([]),
+            ("Idle", false),
+        ),
+    ] {
+        let reported = json!({"observedGeneration": 1, "record": record, "conditions": conditions});
+        let child = patched(&ready("new", "a", 2), json!({"status": reported}));
+        let spec = json!({"roles": [role("a", json!({}))]});
+        let found = status(spec, json!({}), vec![child]).record;
+        let phase = format!("{:?}", found.phase);
+        assert_eq!((phase.as_str(), found.available), expected, "{record}");
+    }
+}
+
+#[test]
 fn progressing_repeats_the_report_of_a_child_with_unschedulable_pods() {
     for (revision, reason, is_repeated) in [
         ("new", "GroupUnschedulable", true),

@@ -6,8 +6,7 @@
 use serde_json::{Value, json};
 
 use super::fixture::{restarted, running_group, time};
-use crate::model::Kind;
-use crate::plan::{FailureKind, PodFailureCause};
+use crate::model::{FailureKind, Kind, PodFailureCause};
 
 /// Fails worker `x-0-1` with this status, and returns the cause as event text and as data.
 fn cause(status: Value, deleted: bool) -> (String, PodFailureCause) {

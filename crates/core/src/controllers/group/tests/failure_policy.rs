@@ -15,8 +15,8 @@ use super::fixture::{
 use super::hash::{HOST, LEADER, serving};
 use super::node_loss::{one_pod_per_node, set_node};
 use crate::controllers::group::failure::PodFailure;
-use crate::model::{EVICTED, Kind};
-use crate::plan::{FailureKind, Intent, OnError, Reason, RecordedFailure};
+use crate::model::{EVICTED, FailureKind, Kind};
+use crate::plan::{Intent, OnError, Reason, RecordedFailure};
 use crate::testing::owner;
 
 const PODS: [&str; 3] = ["x-0", "x-0-1", "x-0-2"];

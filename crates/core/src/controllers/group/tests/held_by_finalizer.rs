@@ -81,7 +81,7 @@ impl GroupHeldByFinalizer {
             if let Intent::Delete { propagation, .. } = &step.intent
                 && matches!(
                     step.reason,
-                    Reason::OwnerHeldByFinalizer | Reason::WorkerStsHeldByFinalizer
+                    Reason::OwnerHeldByFinalizer | Reason::Removal("worker_sts_held_by_finalizer")
                 )
             {
                 assert!(deletes_only_if_unchanged(step));

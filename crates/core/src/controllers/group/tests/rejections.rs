@@ -253,7 +253,7 @@ fn rejected_hash_leader_stays_for_the_backoff_without_using_the_restart_limit() 
 
         fixture.now_seconds = rejected_at + 120;
         let result = fixture.reconcile(LEADER);
-        assert_eq!(reasons(&result), [Reason::LeaderTerminated]);
+        assert_eq!(reasons(&result), [Reason::Removal("leader_terminated")]);
         assert_eq!(result.plan.failure, None);
         assert_eq!(fixture.restart_counts(), Value::Null);
     }
@@ -267,7 +267,7 @@ fn rejected_hash_leader_is_deleted_at_once_if_it_is_old_or_its_replacement_has_n
         fixture.now_seconds = age;
         reject(&mut fixture, LEADER);
         let result = fixture.reconcile(LEADER);
-        assert_eq!(reasons(&result), [Reason::LeaderTerminated]);
+        assert_eq!(reasons(&result), [Reason::Removal("leader_terminated")]);
         assert_reports(&result, LEADER);
     }
 }

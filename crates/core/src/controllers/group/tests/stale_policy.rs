@@ -70,7 +70,7 @@ fn action_of_an_outdated_rule_is_not_recorded() {
 #[test]
 fn outdated_policy_recreates_no_group_for_a_lost_node() {
     let fixture = with_lost_node(json!({"afterSeconds": 30}));
-    assert_needs_current_policy(&fixture, Reason::NodeLost);
+    assert_needs_current_policy(&fixture, Reason::Removal("node_lost"));
 }
 
 #[test]
@@ -79,5 +79,5 @@ fn outdated_policy_force_deletes_no_pod() {
     fixture.terminate(Kind::Pod, "x-0");
     fixture.terminate(Kind::Pod, "x-0-1");
     fixture.now_seconds += 50;
-    assert_needs_current_policy(&fixture, Reason::PodUnreachable);
+    assert_needs_current_policy(&fixture, Reason::Removal("pod_unreachable"));
 }

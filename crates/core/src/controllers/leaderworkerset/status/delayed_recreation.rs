@@ -7,8 +7,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use crate::model::state::UnreadyRecord;
-use crate::model::state::recent_failures::{STARTUP_DEADLINE_EXCEEDED, UNREADY_DEADLINE_EXCEEDED};
-use crate::model::{Lws, Pod, state};
+use crate::model::{FailureKind, Lws, Pod, state};
 use crate::plan::events::{Action, Event};
 use crate::status::conditions::{
     ConditionDetail, RECREATION_DELAYED, find_true, set_or_remove, waiting_for,
@@ -32,10 +31,10 @@ pub(super) fn report(
         return None;
     }
     let was_reported = find_true(conditions, RECREATION_DELAYED).is_some();
-    let (field, reason) = if delayed.iter().any(|leader| state::was_ready(&leader.meta)) {
-        ("unreadyDeadlineSeconds", UNREADY_DEADLINE_EXCEEDED)
+    let (field, kind) = if delayed.iter().any(|leader| state::was_ready(&leader.meta)) {
+        ("unreadyDeadlineSeconds", FailureKind::UnreadyDeadline)
     } else {
-        ("startupDeadlineSeconds", STARTUP_DEADLINE_EXCEEDED)
+        ("startupDeadlineSeconds", FailureKind::StartupDeadline)
     };
     let names: Vec<Arc<str>> = delayed.iter().map(|it| it.key().name.clone()).collect();
     let message = format!(
@@ -43,7 +42,7 @@ pub(super) fn report(
          cause, such as a backend that they depend on{}",
         waiting_for(&names)
     );
-    let detail = ConditionDetail::new(reason, message);
+    let detail = ConditionDetail::new(kind.reason(), message);
     let note = detail.message.clone();
     set_or_remove(
         conditions,

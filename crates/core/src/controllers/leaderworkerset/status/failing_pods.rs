@@ -11,7 +11,7 @@ use super::summary::StatusSummary;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::leaderworkerset::steps::report_problem;
 use crate::model::state::recent_failures::describe;
-use crate::model::{EVICTED, Lws, Timers, is_voluntary_disruption};
+use crate::model::{EVICTED, FailureClass, Lws, Timers};
 use crate::plan::events::{Action, Event, GROUP_FAILED};
 use crate::status::conditions::{
     ConditionDetail, PODS_FAILING, RESTART_TO_REPLACE, SURGE_EVICTION, availability, find,
@@ -154,7 +154,7 @@ fn crash_loop(
         .filter_map(|leader| leader.ready_transition.max(leader.meta.creation_timestamp))
         .max();
     let mut crashes = failures.iter().filter(|failure| {
-        !is_disruption(failure)
+        !FailureClass::of(failure).is_external()
             && !ready_surge_groups.contains(failure.group.as_str())
             && failure.revision == revision_key
             && failure.time.as_ref().map(|time| time.0) > unavailable_since.max(recovered_at)
@@ -162,16 +162,6 @@ fn crash_loop(
     let (last, _earlier) = (crashes.next()?, crashes.next()?);
     let message = format!("Groups keep crashing. {}", describe(last));
     Some(ConditionDetail::new(SetState::CrashLoop.into(), message))
-}
-
-/// Returns whether the failure had an external cause, such as a deletion, preemption or lost node.
-/// The replacement is then not expected to fail too.
-fn is_disruption(failure: &RecentFailure) -> bool {
-    let reason = failure.reason.as_str();
-    // These include `Deleted`, `DeletionByTaintManager` and `TerminationByKubelet`.
-    let is_removal = ["Delet", "Terminat", "Preempt"].map(|start| reason.starts_with(start));
-    failure.container.is_none()
-        && (is_removal.contains(&true) || is_voluntary_disruption(reason) || reason == "NodeLost")
 }
 
 /// Returns an event for each of `failures` that the stored status does not have yet.

@@ -14,7 +14,7 @@ use crate::cache::Cache;
 use crate::controllers::awaited_domain::AwaitedDomain;
 use crate::controllers::leaderworkerset::snapshot::{LwsSnapshot, ReportedWrite};
 use crate::controllers::leaderworkerset::status::summary::{
-    AVAILABLE, EXHAUSTED, PROGRESSING, StatusSummary, UPDATING,
+    AVAILABLE, PROGRESSING, StatusSummary, UPDATING,
 };
 use crate::model::numbers::count;
 use crate::model::{GroupView, Kind, Pod, Uid, state};
@@ -29,6 +29,7 @@ use crate::status::conditions::{
     RECONCILING, REPLICA_FAILURE, ROLLOUT_PAUSED, STALLED, WORKERS_NOT_READY, availability, find,
     find_true, set_or_remove, waiting_for,
 };
+use crate::status::record::Stall;
 use crate::status::state::SetFacts;
 
 /// Adds failed writes, and groups that exceeded their restart limit, to `summary`.
@@ -191,7 +192,7 @@ pub(super) fn write_to_report(
 
 /// Describes a group that exceeded its restart limit, and that neither a rollout nor a scale-down
 /// will remove.
-fn exhausted(snapshot: &LwsSnapshot, revision_key: &str, desired: u32) -> Option<ConditionDetail> {
+fn exhausted(snapshot: &LwsSnapshot, revision_key: &str, desired: u32) -> Option<Stall> {
     let serves = |it: &Pod| snapshot.group(it).health(it.ready).is_serving();
     let lacks_groups = count(snapshot.leaders.iter().filter(|it| serves(it))) < desired;
     let leader = snapshot.leaders.iter().find(|leader| {
@@ -214,7 +215,7 @@ fn exhausted(snapshot: &LwsSnapshot, revision_key: &str, desired: u32) -> Option
     if let Some(last) = of_group.max_by_key(|failure| &failure.time) {
         message.push_str(&format!(". {}", state::recent_failures::describe(last)));
     }
-    Some(ConditionDetail::new(EXHAUSTED, message))
+    Some(Stall::Exhausted(message))
 }
 
 /// Sets or removes `Paused`, `ReplicaFailure`, `QuotaExceeded`, `Stalled` and `Reconciling`.
@@ -242,7 +243,7 @@ pub(super) fn set_conditions(
         (PAUSED, paused),
         (REPLICA_FAILURE, summary.failure.clone()),
         (QUOTA_EXCEEDED, quota),
-        (STALLED, summary.stalled.clone()),
+        (STALLED, summary.stalled.as_ref().map(Stall::detail)),
         (RECONCILING, reconciling(summary)),
     ] {
         set_or_remove(conditions, kind, detail, generation, now);

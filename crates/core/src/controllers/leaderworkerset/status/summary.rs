@@ -6,11 +6,11 @@ use lws_api::dry_run::DryRunFailure;
 use lws_api::progress::RolloutProgress;
 
 use super::causes::{Causes, PodCause};
-use crate::model::Lws;
-use crate::model::Timers;
-use crate::status::conditions::{self, ConditionDetail};
+use crate::model::{Lws, Timers};
+use crate::status::conditions::{self, ConditionDetail, EXHAUSTED};
 use crate::status::message::with_effect;
 use crate::status::progress::exceeded;
+use crate::status::record::Stall;
 
 /// A summary of the groups that does not depend on `groupIdentity`.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -56,7 +56,7 @@ pub(crate) struct StatusSummary {
     /// The next `status.dryRunFailure`.
     pub dry_run_failure: Option<DryRunFailure>,
     /// The reason that the desired state cannot be reached without user action.
-    pub stalled: Option<ConditionDetail>,
+    pub stalled: Option<Stall>,
     /// The next `status.rolloutProgress`.
     pub progress: Option<RolloutProgress>,
 }
@@ -94,9 +94,6 @@ impl StatusSummary {
     }
 }
 
-/// The condition reason for a group that [exceeded its restart
-/// limit](crate::model::Pod::is_exhausted).
-pub(crate) const EXHAUSTED: &str = "ReplicaRestartBudgetExceeded";
 const RECOVERY_STOPPED: &str = "Automatic recovery is stopped for one or more replicas";
 
 /// A condition without its transition time and generation.

@@ -13,8 +13,7 @@ use crate::cache::Cache;
 use crate::controllers::leaderworkerset::ordinal::groups::sts_state;
 use crate::controllers::leaderworkerset::snapshot::shortfall::Shortfall;
 use crate::controllers::leaderworkerset::{CreateFailure, LwsSnapshot, observe};
-use crate::model::Timers;
-use crate::model::{Kind, Pod};
+use crate::model::{Kind, Pod, Timers};
 use crate::plan::{Reason, Step};
 use crate::status::conditions::find_true;
 use crate::testing::{
@@ -141,7 +140,7 @@ fn scaled_down_group_is_deleted_only_while_its_stateful_set_cannot_create_a_lead
     let deleted = |groups, conditions: &[_]| {
         written(
             &reconcile_after_apply(&cluster(groups, conditions)),
-            Reason::GroupScaledDown,
+            Reason::Removal("group_scaled_down"),
         )
     };
     assert_eq!(
@@ -159,16 +158,24 @@ fn scaled_down_leader_is_not_deleted_by_a_reconcile_that_writes_its_stateful_set
         written(&result, Reason::LeaderWorkloadDiffers),
         ["StatefulSet demo"]
     );
-    assert!(written(&result, Reason::GroupScaledDown).is_empty());
+    assert!(written(&result, Reason::Removal("group_scaled_down")).is_empty());
 }
 
 #[test]
 fn scaled_down_leader_is_deleted_only_if_it_is_ours_and_the_cache_is_current() {
     let cache = || cluster("--- bbb bbb", &[FAILING]);
-    let deletion =
-        |cache: &Cache| steps_for(&reconcile_after_apply(cache), Reason::GroupScaledDown);
+    let deletion = |cache: &Cache| {
+        steps_for(
+            &reconcile_after_apply(cache),
+            Reason::Removal("group_scaled_down"),
+        )
+    };
     let steps = deletion(&cache());
-    assert_requires_current(Kind::StatefulSet, &steps, Reason::GroupScaledDown);
+    assert_requires_current(
+        Kind::StatefulSet,
+        &steps,
+        Reason::Removal("group_scaled_down"),
+    );
     assert!(deletes_only_if_unchanged(&steps[1]));
 
     let changes: [fn(&mut Cache); 4] = [

@@ -370,7 +370,7 @@ fn over_quota(set: Builder<Lws>) -> Builder<Lws> {
 }
 
 fn deleted(cache: &Cache) -> String {
-    written(&planned(cache, 0), Reason::QuotaNeeded)
+    written(&planned(cache, 0), Reason::Removal("quota_needed"))
 }
 
 fn denial(cache: &Cache, leader: Builder<Pod>) -> Option<&'static str> {

@@ -238,12 +238,18 @@ fn replacement_of_a_reclaimed_group_is_denied_while_a_quota_is_exceeded() {
     };
     let cache = cluster(set.clone(), "g");
     assert!(!is_denied(&cache, gated(), 0));
-    assert_eq!(written(&planned(&cache, 0), Reason::QuotaNeeded), "");
+    assert_eq!(
+        written(&planned(&cache, 0), Reason::Removal("quota_needed")),
+        ""
+    );
 
     let cache = cluster(with_condition(set, "QuotaExceeded"), "g");
     assert!(is_denied(&cache, gated(), 0));
     assert!(!is_denied(&cache, gated().revision("old"), 0));
     assert!(!is_denied(&cache, gated(), 3600), "the entry has expired");
     // A webhook with a stale cache has let the replacement in.
-    assert_eq!(written(&planned(&cache, 0), Reason::QuotaNeeded), "0");
+    assert_eq!(
+        written(&planned(&cache, 0), Reason::Removal("quota_needed")),
+        "0"
+    );
 }
