@@ -429,7 +429,7 @@ fn reconciling_and_stalled_follow_the_children_of_the_target_revision() {
         ),
         ("old", 1, STALLED, vec![RECONCILING]),
     ] {
-        let reported = json!({"observedGeneration": 1, "conditions": [condition(on_child, "True", "ChildReason", 1)]});
+        let reported = json!({"observedGeneration": 1, "record": null, "conditions": [condition(on_child, "True", "ChildReason", 1)]});
         let child = patched(
             &sized(0, revision, "a", ChildCounts::all(2).ready(ready)),
             json!({"status": reported}),
@@ -567,7 +567,7 @@ fn available_has_the_state_and_the_cause_of_a_child() {
             ("", "Unknown", first_start),
             ("Available=True", "False", outage),
         ] {
-            let reported = json!({"observedGeneration": 1, "conditions": [condition(kind, "True", reason, 1)]});
+            let reported = json!({"observedGeneration": 1, "record": null, "conditions": [condition(kind, "True", reason, 1)]});
             let child = sized(0, revision, "a", ChildCounts::all(2).ready(0));
             let status = status(
                 json!({"roles": [role("a", json!({}))]}),
