@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use lws_api::names::annotation as annotations;
+use lws_api::names::{annotation as annotations, ds_label};
 use lws_core::plan::Reason;
 use serde_json::Value;
 
@@ -56,7 +56,7 @@ pub fn check_commit(
     }
     if let Some(lws) = lws_of(store, commit)
         && !versions(Kind::LeaderWorkerSet)
-            .any(|it| uid(it) == uid(lws) && allows_reclaims(&it["spec"]))
+            .any(|it| uid(it) == uid(lws) && allows_reclaims(store, it))
     {
         return Invariant::JustifiedPodDeletion
             .fail(format!("{} is reclaimed without a deadline", commit.key));
@@ -143,8 +143,18 @@ fn has_deadline(spec: &Value) -> bool {
     policy.is_object() && policy["schedulingDeadlineSeconds"] != 0
 }
 
-/// Returns whether a set has a scheduling deadline, at least during its rollouts.
-pub(super) fn allows_reclaims(spec: &Value) -> bool {
+/// Returns whether a set has a scheduling deadline. Without a policy, it has one only during a
+/// rollout with `maxUnavailable: 0`.
+pub(super) fn allows_reclaims(store: &Store, lws: &Value) -> bool {
+    let spec = &lws["spec"];
     let limits = &spec["rolloutStrategy"]["rollingUpdateConfiguration"];
-    has_deadline(spec) || (spec["capacityPolicy"].is_null() && limits["maxUnavailable"] == 0)
+    let is_other_revision = |other: &Value| {
+        label(other, ds_label::NAME) == label(lws, ds_label::NAME)
+            && label(other, ds_label::REVISION) != label(lws, ds_label::REVISION)
+    };
+    let mut sets = store.list(Kind::LeaderWorkerSet);
+    let is_rolling = !lws["status"]["record"]["updateStartTime"].is_null()
+        || sets.any(|(_, other)| is_other_revision(other));
+    has_deadline(spec)
+        || (spec["capacityPolicy"].is_null() && limits["maxUnavailable"] == 0 && is_rolling)
 }

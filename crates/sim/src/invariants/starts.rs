@@ -13,7 +13,7 @@ use serde_json::Value;
 use super::capacity::allows_reclaims;
 use super::objects::{
     controller_uid, elements, eviction_surge, group_size, has_replacement_gate, is_by_manager,
-    is_serving, starts_deletion,
+    is_serving, lws_of, starts_deletion,
 };
 use super::updated::IMAGE;
 use super::{Invariant, Violation, WriteContext};
@@ -103,7 +103,9 @@ impl History {
         let follows_leader =
             !is_leader(pod) && !leaders(store).any(|leader| uid(leader) == self.group(pod));
         let is_justified = match context.reason {
-            Some(Reason::GroupReclaimed) => allows_reclaims(spec(store, pod)),
+            Some(Reason::GroupReclaimed) => {
+                lws_of(store, commit).is_some_and(|lws| allows_reclaims(store, lws))
+            }
             Some(Reason::GroupBlocksRollout) => !is_updated(store, pod),
             Some(Reason::Removal("group_scaled_down")) => true,
             _ => node_name(pod).is_none() || follows_leader,
