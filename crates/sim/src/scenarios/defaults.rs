@@ -105,7 +105,29 @@ fn last_serving_group() -> Vec<Scenario> {
             slices: 2 + seed as i64 / 2 % 2,
             ..plain(seed, &[1, 1], 0, &[(10, Rollout("v2"))])
         }),
+        scenario("fewer_slices_while_the_first_reloads", |seed| {
+            fewer_slices(seed, CrashOn(0), 0)
+        }),
+        scenario("fewer_slices_free_the_nodes_of_the_first", |seed| {
+            fewer_slices(seed, DeletedNode(0), LOAD_SECONDS + HANDOVER_SECONDS)
+        }),
     ]
+}
+
+/// On a full pool, the user lowers `slices` to 1 while the first slice is down after `incident`.
+fn fewer_slices(seed: u64, incident: Incident, seconds_down: u64) -> Case {
+    let lower = MergePatch(json!({"spec": {"slices": 1}}));
+    let mut experiment = plain(seed, &[1, 1], 0, &[(10, incident), (90, lower)]);
+    experiment.slices = 2 + seed as i64 / 2 % 2;
+    if seed % 8 >= 4 {
+        experiment = recommended(experiment);
+    }
+    experiment.with_policies().check(move |world: &World| {
+        let down = Outcome::of(world, &experiment).down_seconds;
+        at_most("seconds down", down, seconds_down)?;
+        equal("sets", objects(world, Kind::LeaderWorkerSet).count(), 2)?;
+        last_image_serves(world, &experiment)
+    })
 }
 
 /// Checks the downtime, and that a good last image serves in the end without a group too many.

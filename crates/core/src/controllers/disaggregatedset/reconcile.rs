@@ -64,7 +64,7 @@ fn reconcile(snapshot: &DsSnapshot, decisions: &DsDecisions<'_>, timers: &Timers
     let mut writes = DsWrites::new(snapshot);
     writes.report_ignored_children();
     writes.report_observation_errors();
-    writes.remove_slices();
+    writes.remove_slices(decisions.kept_slice);
     writes.reconcile_claims();
     writes.reconcile_scalers(&decisions.scalers, &decisions.missing_scalers);
     // Record each role's `maxUnavailable` before creating its children, so that the value is known
@@ -104,7 +104,7 @@ fn status_input(decisions: &DsDecisions<'_>) -> DsStatusInput {
         scalers: decisions.scalers.clone(),
         awaits_scalers: decisions.awaits_scalers(),
         invalid_children: decisions.invalid_children(),
-        remedy: decisions.slices.iter().find_map(|it| it.remedy.clone()),
+        remedy: decisions.remedy(),
         waiting_slices: decisions.waiting_slices(),
         rejection: None,
         name_conflict: None,

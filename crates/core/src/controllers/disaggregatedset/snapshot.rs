@@ -272,7 +272,11 @@ fn children_to_observe<'a>(ds: &Ds, children: &'a DsChildren) -> Vec<&'a DsChild
     let is_changing = ds.status.observed_generation != ds.meta.generation
         || !ds.status.waiting_slices.is_empty()
         || revisions.values().flatten().collect::<BTreeSet<_>>().len() > 1;
-    if ds.spec.slices() > 1 && is_changing {
+    // A removed slice that serves last stays unless the other slices need its nodes.
+    let has_removed_slice = revisions
+        .keys()
+        .any(|it| i64::from(*it) >= ds.spec.slices().into());
+    if has_removed_slice || (ds.spec.slices() > 1 && is_changing) {
         return children.list.iter().collect();
     }
     let has_sub_roles = |name: &str| {

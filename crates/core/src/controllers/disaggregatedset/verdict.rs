@@ -2,6 +2,7 @@
 
 mod copies;
 mod creations;
+mod last_slice;
 mod limits;
 mod new_child;
 mod orphans;
@@ -53,6 +54,8 @@ pub(super) struct DsDecisions<'a> {
     /// The decision for each slice. Empty if any role's replicas are unknown, because all roles
     /// roll out together.
     pub slices: Vec<SliceDecision<'a>>,
+    /// The slice at or above `spec.slices` that stays, because it is the last one that serves.
+    pub kept_slice: Option<u32>,
     pub templates: DsTemplateCheck,
 }
 
@@ -111,6 +114,7 @@ impl<'a> DsDecisions<'a> {
         };
         Self {
             missing_scalers: missing_scalers(snapshot, &scalers),
+            kept_slice: last_slice::kept(snapshot, &desired),
             scalers,
             desired,
             scale_delays,
@@ -153,6 +157,12 @@ impl<'a> DsDecisions<'a> {
             .filter(|slice| slice.awaits_other_slices)
             .filter_map(|slice| i32::try_from(slice.index).ok())
             .collect()
+    }
+
+    /// Returns advice for the user on how to end a wait.
+    pub fn remedy(&self) -> Option<String> {
+        let of_rollout = self.slices.iter().find_map(|it| it.remedy.clone());
+        of_rollout.or_else(|| self.kept_slice.map(last_slice::remedy))
     }
 
     /// Returns the error message of the first slice that has invalid or too many children.

@@ -62,6 +62,34 @@ fn retired_child_is_not_deleted_while_it_owns_a_claim() {
 }
 
 #[test]
+fn removed_slice_stays_only_while_it_serves_last() {
+    // For each slice, the roles with a ready group: prefill and decode. One slice is desired.
+    for (ready, expected_removed) in [
+        (["pd", "pd", "pd"], vec![1, 2]),
+        (["p", "pd", "pd"], vec![2]),
+        (["", "d", "pd"], vec![1]),
+        (["p", "d", "p"], vec![1, 2]),
+    ] {
+        let ds = default_ds();
+        let mut children = Vec::new();
+        for (slice, roles) in (0..).zip(ready) {
+            for role in ["prefill", "decode"] {
+                let groups = i32::from(roles.contains(&role[..1]));
+                let status = json!({"status": {"replicas": 1, "readyReplicas": groups}});
+                children.push(patched(&built_child(&ds, slice, HASH, role), status));
+            }
+        }
+        let steps = planned(&snapshot(ds, children)).plan.steps;
+        let deletions = steps.iter().filter(|it| it.reason == Reason::SliceRemoved);
+        let names = deletions.map(|it| it.intent.target().key.name.to_string());
+        let expected = expected_removed.into_iter().flat_map(|slice| {
+            ["prefill", "decode"].map(|role| format!("nginx-disagg-{slice}-{HASH}-{role}"))
+        });
+        assert_eq!(Vec::from_iter(names), Vec::from_iter(expected), "{ready:?}");
+    }
+}
+
+#[test]
 fn child_of_a_removed_slice_is_not_deleted_while_it_owns_a_claim() {
     let mut observed = with_removed_slice(default_ds(), &[]);
     assert_eq!(count(&observed, Reason::SliceRemoved), 1);

@@ -737,18 +737,27 @@ fn snapshot_contains_children_scalers_and_name_conflicts() {
 }
 
 #[test]
-fn snapshot_contains_the_groups_of_only_the_slices_in_a_rollout() {
-    let ds = external();
-    let key = ds.key().clone();
-    let mut cache = Cache::default();
-    cache.put(ds);
-    for (slice, revision) in [(0, "new"), (0, "old"), (1, "new")] {
-        let lws = child("pd", slice, revision, "a", json!({})).lws;
-        cache.put(&lws);
+fn snapshot_contains_groups_only_during_a_rollout_or_the_removal_of_a_slice() {
+    // The set has one slice.
+    for (children, observed_children) in [
+        (vec![(0, "new")], 0),
+        (vec![(0, "new"), (0, "old")], 2),
+        (vec![(0, "new"), (1, "new")], 2),
+    ] {
+        let ds = external();
+        let key = ds.key().clone();
+        let mut cache = Cache::default();
+        cache.put(ds);
+        for (slice, revision) in &children {
+            cache.put(&child("pd", *slice, revision, "a", json!({})).lws);
+        }
+        let observed = observe(&key, &cache).expect("a snapshot");
+        assert_eq!(
+            observed.observations.len(),
+            observed_children,
+            "{children:?}"
+        );
     }
-    let observed = observe(&key, &cache).expect("a snapshot");
-    let names: Vec<&str> = observed.observations.keys().map(|name| &**name).collect();
-    assert_eq!(names, ["pd-0-new-a", "pd-0-old-a"]);
 }
 
 #[test]

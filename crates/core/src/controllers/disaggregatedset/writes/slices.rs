@@ -112,13 +112,15 @@ impl<'a> DsWrites<'a> {
         }
     }
 
-    /// Deletes the children of removed slices without scaling them down first.
+    /// Deletes the children of removed slices other than `kept`, without scaling them down first.
     // Tests: `removed_slices_are_deleted_in_all_revisions`,
     // `child_of_a_removed_slice_is_not_deleted_while_it_owns_a_claim`.
-    pub fn remove_slices(&mut self) {
+    pub fn remove_slices(&mut self, kept: Option<u32>) {
         let snapshot = self.snapshot;
         for child in &snapshot.children.list {
-            let is_removed = child.slice >= snapshot.slices() && !child.is_terminating();
+            let is_removed = child.slice >= snapshot.slices()
+                && Some(child.slice) != kept
+                && !child.is_terminating();
             if is_removed && !snapshot.claims.block_deletion(child) {
                 if let Some(step) = snapshot.services.retain(self.ds(), child) {
                     self.push_change(step);
