@@ -31,6 +31,7 @@ mod events;
 pub(crate) mod eviction_surge;
 pub(crate) mod hash;
 pub(crate) mod leader_workload;
+mod leftover_claims;
 pub mod limits;
 pub mod ordinal;
 mod output;
@@ -48,6 +49,7 @@ mod verdict;
 
 pub use leader_workload::missing_pods::MissingPods;
 pub use leader_workload::{Applied, MutatedField, TemplateHashes};
+pub use leftover_claims::LeftoverClaims;
 pub use output::LwsPlan;
 pub use reconcile::plan;
 pub use snapshot::{CreateFailure, LwsSnapshot, ReportedWrite, observe};

@@ -34,6 +34,8 @@ pub enum Reason {
     /// A finished rollout has replaced the revision that used a PersistentVolumeClaim, and both
     /// `whenDeleted` and `whenScaled` are `Delete`.
     ClaimReplaced,
+    /// A PersistentVolumeClaim was created after its set was deleted under `whenDeleted: Delete`.
+    ClaimLeftOver,
     /// A new template is checked with a dry-run pod creation before it is rolled out.
     TemplateChanged,
     /// A headless Service does not exist.

@@ -12,6 +12,8 @@ use crate::model::{Node, NodeState, wire};
 /// A condition that an object must meet on the API server, and not only in the cache.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Requirement {
+    /// The object does not exist.
+    Absent,
     /// The Node is still in the state that the cache shows.
     NodeState(NodeState),
     /// The PersistentVolumeClaim exists, and all its access modes allow several nodes.
@@ -36,9 +38,10 @@ impl Requirement {
     /// Returns whether `object` meets the requirement. `None` is an object that does not exist.
     pub fn is_met_by(&self, object: Option<&Value>) -> bool {
         let Some(object) = object else {
-            return matches!(self, Self::NodeState(NodeState::Deleted));
+            return matches!(self, Self::Absent | Self::NodeState(NodeState::Deleted));
         };
         match self {
+            Self::Absent => false,
             Self::NodeState(state) => wire::WireNode::deserialize(object)
                 .is_ok_and(|node| Node::from(node).state == *state),
             Self::SharedClaim => {

@@ -4,7 +4,7 @@ use k8s_openapi::api::apps::v1::{StatefulSet, StatefulSetOrdinals, StatefulSetSp
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::{label, role};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::claims::add_claims;
 use super::pod_template::TemplatePatch;
@@ -12,6 +12,7 @@ use super::{
     StringMap, group_size, inherit, int32, lws_labels, match_labels, owned_metadata,
     set_spec_field, string_map, to_json,
 };
+use crate::model::json::list_at_mut;
 use crate::model::{Kind, Lws, Pod, PodGroupRef, state};
 
 /// The domain of the annotations that ask Reloader to restart a workload.
@@ -73,7 +74,25 @@ pub fn worker_sts(group: &WorkerSts<'_>) -> Value {
         &group.spec.leader_worker_template,
         &lws.key().namespace,
     );
+    // The StatefulSet can outlive its set, and create claims that nothing would delete. The leader
+    // StatefulSet needs no such annotation, because it is deleted together with the set.
+    // Test: `only_claims_that_go_with_their_set_are_annotated`.
+    if [group.spec, &lws.spec].into_iter().all(deletes_claims) {
+        let (key, value) = state::encode_deleted_unless_adopted();
+        for claim in list_at_mut(&mut sts, "/spec/volumeClaimTemplates") {
+            json_patch::merge(claim, &json!({"metadata": {"annotations": {key: value}}}));
+        }
+    }
     sts
+}
+
+fn deletes_claims(spec: &LeaderWorkerSetSpec) -> bool {
+    let policy = &spec
+        .leader_worker_template
+        .persistent_volume_claim_retention_policy;
+    policy
+        .as_ref()
+        .is_some_and(|it| it.when_deleted.as_deref() == Some("Delete"))
 }
 
 fn template(group: &WorkerSts<'_>, labels: StringMap) -> Value {

@@ -61,9 +61,12 @@ impl Controller {
     /// needs no access to the runtime.
     pub fn observe(self, key: &ObjectKey, cache: &Cache) -> Option<Observed> {
         Some(Observed(match self {
-            Self::LeaderWorkerSet => {
-                Snapshot::LeaderWorkerSet(leaderworkerset::observe(key, cache)?.into())
-            }
+            Self::LeaderWorkerSet => match leaderworkerset::observe(key, cache) {
+                Some(snapshot) => Snapshot::LeaderWorkerSet(snapshot.into()),
+                None => Snapshot::LeftoverClaims(
+                    leaderworkerset::LeftoverClaims::observe(key, cache)?.into(),
+                ),
+            },
             Self::Group => Snapshot::Group(group::observe(key, cache)?.into()),
             Self::DisaggregatedSet => {
                 Snapshot::DisaggregatedSet(disaggregatedset::capture(key, cache)?.into())
@@ -360,7 +363,10 @@ impl Runtime {
                 snapshot.scale_delays =
                     state_of(&self.scale_delays, &snapshot.ds.meta).unwrap_or_default();
             }
-            Snapshot::Group(_) | Snapshot::Capacity(_) | Snapshot::ComputeDomain(_) => {}
+            Snapshot::Group(_)
+            | Snapshot::Capacity(_)
+            | Snapshot::ComputeDomain(_)
+            | Snapshot::LeftoverClaims(_) => {}
         }
         observed
     }

@@ -22,6 +22,8 @@ use crate::plan::outcome::{Outcome, Written};
 pub enum Snapshot {
     /// A LeaderWorkerSet and its children.
     LeaderWorkerSet(Arc<leaderworkerset::LwsSnapshot>),
+    /// The claims that a deleted LeaderWorkerSet has left.
+    LeftoverClaims(Arc<leaderworkerset::LeftoverClaims>),
     /// A leader pod and its workers.
     Group(Arc<group::GroupSnapshot>),
     /// A DisaggregatedSet and its children.
@@ -75,7 +77,7 @@ impl Observed {
                 let revisions = groups.flat_map(|group| &group.revision);
                 sizes.extend(revisions.map(|it| it.data.unpacked_bytes()));
             }
-            Snapshot::ComputeDomain(_) => {}
+            Snapshot::ComputeDomain(_) | Snapshot::LeftoverClaims(_) => {}
         }
         sizes.into_iter().max().unwrap_or_default()
     }
@@ -176,6 +178,7 @@ impl Reconcile {
             Snapshot::Capacity(snapshot) => {
                 Planned::Stateless(capacity::plan(&snapshot, now).into())
             }
+            Snapshot::LeftoverClaims(claims) => Planned::Stateless(claims.plan().into()),
             Snapshot::ComputeDomain(snapshot) => Planned::Stateless(snapshot.plan().into()),
         };
         Self {

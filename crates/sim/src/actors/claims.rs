@@ -26,8 +26,8 @@ impl Claims<'_> {
         let template = templates.find(|template| store.get(&self.name(template)).is_none())?;
         let mut labels = template["metadata"]["labels"].clone();
         json_patch::merge(&mut labels, &self.sts["spec"]["selector"]["matchLabels"]);
-        let owners = self.owners(None);
-        let body = json!({"metadata": {"labels": labels, "ownerReferences": owners}, "spec": template["spec"]});
+        let (owners, annotations) = (self.owners(None), &template["metadata"]["annotations"]);
+        let body = json!({"metadata": {"labels": labels, "annotations": annotations, "ownerReferences": owners}, "spec": template["spec"]});
         Some(Write::Create(self.name(template), body))
     }
 

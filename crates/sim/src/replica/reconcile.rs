@@ -46,7 +46,7 @@ pub(super) fn plan(mut snapshot: Snapshot, mutation: Mutation, at: Timestamp) ->
         Snapshot::LeaderWorkerSet(lws) => mutation.mutate_lws_snapshot(Arc::make_mut(lws)),
         Snapshot::Group(group) => mutation.mutate_group_snapshot(Arc::make_mut(group)),
         Snapshot::DisaggregatedSet(ds) => mutation.mutate_ds_snapshot(Arc::make_mut(ds)),
-        Snapshot::Capacity(_) | Snapshot::ComputeDomain(_) => {}
+        Snapshot::Capacity(_) | Snapshot::ComputeDomain(_) | Snapshot::LeftoverClaims(_) => {}
     }
     Reconcile::new(snapshot, at)
 }
@@ -139,7 +139,10 @@ impl RunningReconcile {
             (Snapshot::Group(group), _) => check(Decision::Group(group, &steps)),
             (Snapshot::DisaggregatedSet(ds), _) => check(Decision::Ds(ds, &steps, events, at)),
             // Their invariants are checked on the stored objects.
-            (Snapshot::Capacity(_) | Snapshot::ComputeDomain(_), _) => {}
+            (
+                Snapshot::Capacity(_) | Snapshot::ComputeDomain(_) | Snapshot::LeftoverClaims(_),
+                _,
+            ) => {}
         }
         self.reconcile.executor = Executor::new(steps);
     }

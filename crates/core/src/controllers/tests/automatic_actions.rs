@@ -71,6 +71,10 @@ const CAUSES: &[Causes] = &[
                 "ClaimScaledDown",
                 "Deletes the claims of a scaled-down group",
             ),
+            (
+                "ClaimLeftOver",
+                "Deletes the claims that a deleted set has left",
+            ),
             ("ClaimReplaced", "Deletes the claims of an old child"),
             ("SurgeUnneeded", "Removes the surge group of an eviction"),
             (
@@ -83,19 +87,9 @@ const CAUSES: &[Causes] = &[
             ),
             ("GroupFailed", "Recreates a failed group"),
             (
-                "LeaderTerminated",
-                "Recreates a group whose leader has exited",
-            ),
-            ("NodeLost", "Recreates a group on a lost node"),
-            (
                 "LeaderStuck",
                 "Deletes the workers of a leader that is stuck terminating",
             ),
-            (
-                "PodUnreachable",
-                "Force-deletes a pod on an unreachable node",
-            ),
-            ("PodUnreachable", "Force-deletes a pod of a deleted node"),
             ("LimitReached", "Stops a group until you recover it"),
             ("PodRejected", "Deletes the workers during a backoff"),
             (
@@ -123,9 +117,6 @@ const CAUSES: &[Causes] = &[
             ),
             ("ChildRolled", "Adds new groups and removes old ones"),
             ("RevisionRetired", "Deletes an old child"),
-            ("GroupSplit", "Recreates a group with two gangs"),
-            ("QuotaNeeded", "Deletes a leader that has not started"),
-            ("GroupScaledDown", "Deletes a scaled-down group"),
             (
                 "GroupReclaimed",
                 "Recreates a partially scheduled group to free its capacity",
@@ -141,7 +132,7 @@ const CAUSES: &[Causes] = &[
             ServiceDiffers ServiceTransferred ServiceUnused PdbMissing PdbDiffers \
             PdbObsolete WorkerStsMissing WorkersRecorded StartupCompleted \
             UnreadyRecordDiffers RestartIgnored FailureRecorded BackoffStarted \
-            WorkerStsHeldByFinalizer GroupFinalized CountsObsolete CountInherited \
+            Removal GroupFinalized CountsObsolete CountInherited \
             GateRemoved NodeBlamed NodeFailuresDiffer ReclaimsDiffer GroupReadyDiffers \
             WorkersUnready StatusDiffers SliceRemoved ChildAdopted AnnotationsOutdated \
             ScalerMissing ScalerObsolete GroupReassigned WorkloadMissing \
@@ -182,6 +173,7 @@ const CAUSES: &[Causes] = &[
             ("ScaledDown", "Deletes a scaled-down group"),
             ("QuotaNeeded", "Deletes a leader that has not started"),
             ("Unreachable", "Force-deletes a pod on an unreachable node"),
+            ("Unreachable", "Force-deletes a pod of a deleted node"),
         ],
         without_row: "WorkerStsHeldByFinalizer",
     },
@@ -205,7 +197,7 @@ const CAUSES: &[Causes] = &[
         without_row: "",
     },
     Causes {
-        file: "plan/cause.rs",
+        file: "model/failure.rs",
         name: "FailureKind",
         rows: &[
             ("Restarted", "Recreates a failed group"),

@@ -128,6 +128,44 @@ async fn claims_follow_the_retention_policy_of_the_set() -> Result<()> {
 }
 
 #[tokio::test]
+async fn deletion_of_a_set_with_pending_workers_leaves_no_claim() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.wait_for_garbage_collector().await?;
+        let node = format!("{}-node", ctx.namespace());
+        ctx.add_node(&node, json!({"type": "kwok"})).await?;
+        let claim = json!({"metadata": {"name": "data"}, "spec": {
+            "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}},
+        }});
+        // No claim is ever bound, so only the leaders run, which bypass the scheduler.
+        let leader = json!({"spec": {"nodeName": node, "tolerations": [{"operator": "Exists"}]}});
+        let lws = LwsBuilder::new("demo", 2, 3)
+            .default_leader_template()
+            .group(json!({
+                "leaderTemplate": leader,
+                "volumeClaimTemplates": [claim],
+                "persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Delete"},
+            }));
+        ctx.create(lws).await?;
+        ctx.wait_for_pods("demo", 6).await?;
+        let first = owned_claims(ctx, 6).await?;
+
+        // While its leader stops, a worker StatefulSet creates the claims of its pending pods again.
+        let leaders = ["demo-0", "demo-1"];
+        ctx.block_termination(&leaders).await?;
+        ctx.delete(Kind::Lws, "demo").await?;
+        wait_for("a claim is created again", async || {
+            let is_new = |it: &Value| !first.values().any(|uid| *uid == it["metadata"]["uid"]);
+            Ok(list(ctx, "pvc").await?.iter().any(is_new))
+        })
+        .await?;
+        ctx.finish_termination(&leaders).await?;
+        ctx.wait_for_deletion("demo").await?;
+        owned_claims(ctx, 0).await.map(drop)
+    })
+    .await
+}
+
+#[tokio::test]
 async fn foreground_deletion_right_after_a_change_to_retain_keeps_the_claims() -> Result<()> {
     on_shared_cluster(async |ctx| {
         // Setting `nodeName` bypasses the scheduler, which would wait for the claims to be bound.

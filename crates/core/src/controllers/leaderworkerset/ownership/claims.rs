@@ -14,7 +14,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use lws_api::names::{ds_label, label};
+use lws_api::names::{annotation, ds_label, label};
 use lws_api::template::ClaimTemplate;
 use serde_json::{Value, json};
 
@@ -134,14 +134,19 @@ fn assess(
     // Do not adopt an ownerless claim whose group index is beyond the replicas. It may be left from
     // an earlier LWS.
     // Test: `adopts_and_deletes_only_claims_that_this_lws_used`.
-    if controller.is_none() && !is_annotated && i64::from(group) >= i64::from(with_surge) {
+    let is_new = state::is_deleted_unless_adopted(meta);
+    if controller.is_none() && !is_annotated && !is_new && i64::from(group) >= i64::from(with_surge)
+    {
         return None;
     }
     let has_desired_owner = match controller {
         Some(uid) => policy.when_deleted && *uid == policy_owner.uid,
         None => !policy.when_deleted,
     };
-    if has_desired_owner && is_annotated == should_annotate && pending_labels(lws, claim).is_empty()
+    if has_desired_owner
+        && is_annotated == should_annotate
+        && !is_new
+        && pending_labels(lws, claim).is_empty()
     {
         return None;
     }
@@ -182,6 +187,9 @@ fn update(lws: &Lws, retention: &Retention, claim: &VolumeClaim, should_annotate
     // In a merge patch, null removes the annotation.
     let annotation = if should_annotate { Some(value) } else { None };
     let mut annotations = BTreeMap::from([(key, annotation)]);
+    if state::is_deleted_unless_adopted(&claim.meta) {
+        annotations.insert(annotation::DELETE_UNLESS_ADOPTED, None);
+    }
     // Annotate a claim only when it is adopted, so that a user can remove the annotation to keep it.
     // Test: `rollouts_keep_only_the_claims_of_the_previous_revision`.
     let is_adopted =

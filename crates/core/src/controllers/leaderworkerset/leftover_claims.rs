@@ -1,0 +1,99 @@
+//! Deletes the claims that a worker StatefulSet has created after its set was deleted.
+//!
+//! Under `whenDeleted: Delete`, the garbage collector deletes the claims together with the set. A
+//! worker StatefulSet stays until its leader has stopped, and meanwhile creates the claims of its
+//! pending pods again. No set can adopt those, so they keep the annotation `delete-unless-adopted`
+//! of their claim template.
+// Test: `deletion_of_a_set_with_pending_workers_leaves_no_claim`.
+
+use std::sync::Arc;
+
+use crate::cache::Cache;
+use crate::model::{Kind, ObjectKey, Target, VolumeClaim, state};
+use crate::plan::events::Reference;
+use crate::plan::{Intent, OnError, Plan, Reason, Requirement, Step};
+
+/// The claims that no set has adopted, and that no StatefulSet can create again.
+#[derive(Clone, Debug, PartialEq)]
+pub struct LeftoverClaims {
+    set: ObjectKey,
+    claims: Vec<Arc<VolumeClaim>>,
+}
+
+impl LeftoverClaims {
+    /// Returns `None` unless the LeaderWorkerSet `set` is gone, and has left such claims.
+    pub(crate) fn observe(set: &ObjectKey, cache: &Cache) -> Option<Self> {
+        if cache.lws(set).is_some()
+            || cache.stateful_sets_of(set).next().is_some()
+            || cache.capabilities().disabled.claim_deletion
+        {
+            return None;
+        }
+        let claims = cache.claims_of(set).filter(|claim| {
+            state::is_deleted_unless_adopted(&claim.meta)
+                && claim.origin().is_some()
+                && claim.meta.is_adoptable()
+        });
+        let claims = Vec::from_iter(claims.cloned());
+        let set = set.clone();
+        (!claims.is_empty()).then_some(Self { set, claims })
+    }
+
+    pub(crate) fn plan(&self) -> Plan {
+        // The cache may lack a new set of the same name, which would adopt the claims.
+        let set = Target::new(Kind::LeaderWorkerSet, self.set.clone());
+        let check = Step::new(Reason::OwnerCheck, Intent::verify(set, Requirement::Absent));
+        let deletions = self.claims.iter().map(|claim| {
+            let kind = Kind::PersistentVolumeClaim;
+            let cause = "its set was deleted and whenDeleted is Delete";
+            Step::new(
+                Reason::ClaimLeftOver,
+                Intent::delete_unchanged(kind, &claim.meta),
+            )
+            .report_deletion(Reference::of(kind, &claim.meta), "ClaimDeleted", cause)
+            .on_error(OnError::Continue)
+        });
+        Plan {
+            steps: std::iter::once(check).chain(deletions).collect(),
+            ..Plan::default()
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use lws_api::names::annotation::DELETE_UNLESS_ADOPTED;
+
+    use super::*;
+    use crate::testing::{CacheExt, leader_claim, leader_sts, lws};
+
+    #[test]
+    fn only_an_annotated_ownerless_claim_of_a_set_that_is_gone_is_deleted() {
+        let annotated = || leader_claim("demo").annotation(DELETE_UNLESS_ADOPTED, "true");
+        let owned = annotated().controlled_by("StatefulSet", "db", "db-uid");
+        let set = lws("demo").build();
+        for (case, claim, is_deleted) in [
+            ("left over", annotated(), true),
+            ("retained", leader_claim("demo"), false),
+            ("has an owner", owned, false),
+            ("set exists", annotated(), false),
+            ("StatefulSet exists", annotated(), false),
+        ] {
+            let mut cache = Cache::default();
+            cache.put(claim);
+            if case == "set exists" {
+                cache.put(set.clone());
+            } else if case == "StatefulSet exists" {
+                cache.put(leader_sts("demo"));
+            }
+            let steps = LeftoverClaims::observe(set.key(), &cache).map(|it| it.plan().steps);
+            let reasons = Vec::from_iter(steps.iter().flatten().map(|step| step.reason));
+            let deletion = [Reason::OwnerCheck, Reason::ClaimLeftOver];
+            assert_eq!(
+                reasons,
+                if is_deleted { &deletion[..] } else { &[] },
+                "{case}"
+            );
+        }
+    }
+}
