@@ -3,10 +3,12 @@
 //! Each run is compared with one in which the manager only restarts at the same moment. The seed
 //! selects the identity, the roles, the release and that moment.
 
+use std::collections::BTreeMap;
+
 use super::experiment::Incident::*;
 use super::experiment::{Experiment, Incident, LOAD_SECONDS, Outcome};
 use super::prelude::{CRASHING, Case, Kind, Release, Scenario, World, at_most, commits, json};
-use crate::actors::is_leader;
+use crate::actors::{is_leader, label};
 use crate::invariants::objects::starts_deletion;
 use crate::world::simulate;
 
@@ -81,11 +83,11 @@ fn compare(seed: u64, experiment: Experiment, seconds: u64) -> Case {
     case.check(move |world: &World| {
         let (other, result) = simulate(&control.with_policies().seed(seed).setup);
         result.map_err(|violation| format!("without the upgrade: {violation:?}"))?;
-        at_most(
-            "groups deleted",
-            deleted_groups(world),
-            deleted_groups(&other),
-        )?;
+        let expected = deleted_groups(&other);
+        for (group, count) in deleted_groups(world) {
+            let limit = expected.get(&group).copied().unwrap_or_default();
+            at_most(&format!("deletions of {group}"), count, limit)?;
+        }
         let limit = Outcome::of(&other, &control).down_seconds + MARGIN_SECONDS;
         at_most(
             "seconds down",
@@ -96,12 +98,23 @@ fn compare(seed: u64, experiment: Experiment, seconds: u64) -> Case {
 }
 
 /// Counts the deleted leaders that had a node, except those of the image that crashes by itself.
-fn deleted_groups(world: &World) -> usize {
+/// A group is identified by its set, its image and, with Ordinal identity, its index.
+fn deleted_groups(world: &World) -> BTreeMap<String, usize> {
     let deleted = commits(world, Kind::Pod).filter(|it| starts_deletion(it));
     let groups = deleted.map(|it| &it.object).filter(|pod| {
         is_leader(pod)
             && pod["spec"]["nodeName"].is_string()
             && pod["spec"]["containers"][0]["image"] != CRASHING
     });
-    groups.count()
+    let mut counts = BTreeMap::new();
+    for pod in groups {
+        let index = label(pod, "apps.kubernetes.io/pod-index");
+        let image = &pod["spec"]["containers"][0]["image"];
+        let group = format!(
+            "{} {image} {index}",
+            label(pod, lws_api::names::label::NAME)
+        );
+        *counts.entry(group).or_default() += 1;
+    }
+    counts
 }
