@@ -14,7 +14,7 @@ use jiff::{SignedDuration, Timestamp};
 use lws_api::failure::RecentFailure;
 use lws_core::cache::Cache;
 use lws_core::controllers::group::GroupSnapshot;
-use lws_core::model::{Group, GroupView, Kind, Lws, ObjectKey, Pod, Uid};
+use lws_core::model::{FailureClass, Group, GroupView, Kind, Lws, ObjectKey, Pod, Uid};
 use lws_webhook::Registrar;
 use parking_lot::Mutex;
 use prometheus::{Histogram, HistogramOpts, HistogramVec, IntCounterVec, Registry, Result};
@@ -23,14 +23,6 @@ pub(super) use self::removal::SetView;
 use super::buckets;
 use super::role::Role;
 
-/// The failure reasons that mean a pod was deleted, evicted or preempted. They are not counted
-/// against the pod's node.
-const REMOVALS: [&str; 4] = [
-    "Deleted",
-    "EvictionByEvictionAPI",
-    "PreemptionByScheduler",
-    "WorkerLost",
-];
 /// The maximum number of nodes in `node_failures`. Deleted nodes are removed only during a scrape,
 /// so without a scraper the map would grow forever.
 const MAX_FAILED_NODES: usize = 20_000;
@@ -397,7 +389,7 @@ impl State {
 
     fn blame_node(&mut self, group: &mut TrackedGroup, failure: &RecentFailure) {
         if let Some(node) = &failure.node
-            && !REMOVALS.contains(&failure.reason.as_str())
+            && FailureClass::of_reason(&failure.reason).may_be_caused_by_node()
             && self.node_failures.len() < MAX_FAILED_NODES
             && group.blamed_nodes.insert(node.clone())
         {

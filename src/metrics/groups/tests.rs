@@ -344,6 +344,7 @@ fn node_is_blamed_once_for_each_group_that_fails_on_it() {
         (120, "UnexpectedAdmissionError"),
         (130, "EvictionByEvictionAPI"),
         (140, "Deleted"),
+        (150, "WorkloadEvictedDueToPreempted"),
     ] {
         manager.see_failure(&ordinal(0, created), reason, 200);
     }

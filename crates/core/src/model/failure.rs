@@ -62,14 +62,14 @@ pub(crate) struct FailureRule<'a> {
     reason: Option<&'a str>,
     /// The label `cause` of the metric of recreations.
     pub metric_cause: &'static str,
-    pub class: FailureClass,
+    class: FailureClass,
 }
 
 /// What a failure shows. Decisions about revisions and nodes read only this, so they need no change
 /// for a new [`FailureKind`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum FailureClass {
-    /// A container exited.
+pub enum FailureClass {
+    /// A container exited, or the pod broke in another way.
     Crash,
     /// The group did not become ready in time.
     SlowStart,
@@ -77,8 +77,10 @@ pub(crate) enum FailureClass {
     Hang,
     /// The pod was evicted or preempted, or disappeared while no manager was running.
     Eviction,
-    /// A user or a controller removed the pod for another reason.
-    Removal,
+    /// A user or a controller deleted the pod.
+    Deletion,
+    /// Kubernetes removed the pod because of the state of its node, such as a taint.
+    NodeCondition,
     /// The node of the pod is lost.
     NodeLoss,
     /// The pod ended for a reason that shows nothing about the group, its revision or its nodes.
@@ -90,7 +92,7 @@ pub(crate) const NODE_LOST: &str = "NodeLost";
 
 impl FailureKind {
     pub(crate) fn rule(&self) -> FailureRule<'_> {
-        use FailureClass::{Crash, Eviction, Hang, Other, Removal, SlowStart};
+        use FailureClass::{Crash, Deletion, Eviction, Hang, Other, SlowStart};
         let (reason, metric_cause, class) = match self {
             Self::Restarted => (None, "container_restarted", Crash),
             Self::StartupDeadline => (
@@ -104,7 +106,7 @@ impl FailureKind {
                 "pod_disrupted",
                 FailureClass::of_disruption(reason),
             ),
-            Self::Deleted => (Some("Deleted"), "pod_deleted", Removal),
+            Self::Deleted => (Some("Deleted"), "pod_deleted", Deletion),
             Self::Terminated => (Some("Failed"), "pod_over", Other),
             Self::BackoffEnded => (Some("BackoffEnded"), "backoff_ended", Other),
             Self::WorkerLost => (Some("WorkerLost"), "pod_deleted", Eviction),
@@ -114,6 +116,10 @@ impl FailureKind {
             metric_cause,
             class,
         }
+    }
+
+    pub(crate) fn class(&self) -> FailureClass {
+        self.rule().class
     }
 
     /// Returns the reason that the status shows, which is empty if it is that of a container.
@@ -133,7 +139,7 @@ impl FailureClass {
 
     /// Classifies a failure by the reason that the status shows for it.
     // Test: `stored_reason_has_the_class_of_its_kind`.
-    pub(crate) fn of_reason(reason: &str) -> Self {
+    pub fn of_reason(reason: &str) -> Self {
         match FailureKind::iter().find(|kind| kind.rule().reason == Some(reason)) {
             Some(kind) => kind.rule().class,
             None => Self::of_disruption(reason),
@@ -148,7 +154,7 @@ impl FailureClass {
         } else if reason == NODE_LOST {
             Self::NodeLoss
         } else if removals.iter().any(|start| reason.starts_with(start)) {
-            Self::Removal
+            Self::NodeCondition
         } else {
             Self::Other
         }
@@ -159,7 +165,7 @@ impl FailureClass {
     pub(crate) fn ends_requests(self) -> bool {
         match self {
             Self::Crash | Self::SlowStart | Self::Hang | Self::NodeLoss => true,
-            Self::Eviction | Self::Removal | Self::Other => false,
+            Self::Eviction | Self::Deletion | Self::NodeCondition | Self::Other => false,
         }
     }
 
@@ -167,7 +173,12 @@ impl FailureClass {
     pub(crate) fn is_deadline(self) -> bool {
         match self {
             Self::SlowStart | Self::Hang => true,
-            Self::Crash | Self::Eviction | Self::Removal | Self::NodeLoss | Self::Other => false,
+            Self::Crash
+            | Self::Eviction
+            | Self::Deletion
+            | Self::NodeCondition
+            | Self::NodeLoss
+            | Self::Other => false,
         }
     }
 
@@ -175,7 +186,21 @@ impl FailureClass {
     pub(crate) fn fails_start(self) -> bool {
         match self {
             Self::Crash | Self::SlowStart => true,
-            Self::Hang | Self::Eviction | Self::Removal | Self::NodeLoss | Self::Other => false,
+            Self::Hang
+            | Self::Eviction
+            | Self::Deletion
+            | Self::NodeCondition
+            | Self::NodeLoss
+            | Self::Other => false,
+        }
+    }
+
+    /// Returns whether the metric of failures by node counts the failure.
+    pub fn may_be_caused_by_node(self) -> bool {
+        match self {
+            Self::Crash | Self::SlowStart | Self::Hang | Self::Other => true,
+            Self::NodeCondition | Self::NodeLoss => true,
+            Self::Eviction | Self::Deletion => false,
         }
     }
 
@@ -183,7 +208,7 @@ impl FailureClass {
     /// fail too.
     pub(crate) fn is_external(self) -> bool {
         match self {
-            Self::Eviction | Self::Removal | Self::NodeLoss => true,
+            Self::Eviction | Self::Deletion | Self::NodeCondition | Self::NodeLoss => true,
             Self::Crash | Self::SlowStart | Self::Hang | Self::Other => false,
         }
     }

@@ -10,24 +10,22 @@ use lws_api::capacity::NodeFailure;
 use serde_json::json;
 
 use super::context::GroupContext;
-use super::failure::PodFailure;
 use super::rules;
 use crate::model::state::failure_log::{failed_start_among, missed_deadline};
 use crate::model::state::{self, WorkerRecord};
-use crate::model::{Phase, Pod};
+use crate::model::{FailureClass, Phase, Pod, PodFailureCause};
 use crate::plan::{OnError, Reason, RecordedFailure, Step};
 use crate::status::patch::patch_failure_log;
 
 /// Returns the write that adds the group's failure to the log of node failures, or `None` if no
-/// node can be at fault. A missed deadline does not show in the pods, so the caller passes it as
-/// `detected`.
+/// node can be at fault.
 ///
 /// Run this write before changing or deleting any pod, so that the failure is not lost if the
 /// manager stops in between. The log is keyed by the leader's UID, so a group counts only once.
 // Test: `crash_is_stored_between_the_restart_count_and_the_deletion`.
 pub(super) fn record(
     group: &GroupContext<'_>,
-    detected: Option<&PodFailure<'_>>,
+    cause: &PodFailureCause,
     now: Timestamp,
 ) -> Option<Step> {
     let (log, leader) = (group.snapshot.failure_log.as_ref()?, group.leader);
@@ -42,12 +40,15 @@ pub(super) fn record(
     {
         return None;
     }
-    let failure = match detected.filter(|it| it.kind.rule().class.is_deadline()) {
-        Some(deadline) => {
-            let (pods, cause) = (Vec::from_iter(group.members()), deadline.cause());
-            missed_deadline(&pods, deadline.pod, group.lws, cause.reason())?
-        }
-        None => crash(group)?,
+    let pods = Vec::from_iter(group.members());
+    let failed = || pods.iter().find(|pod| pod.key().name == cause.pod);
+    let class = cause.kind.class();
+    let failure = if class.is_deadline() {
+        missed_deadline(&pods, failed()?, group.lws, cause.reason())?
+    } else if class == FailureClass::Crash && cause.container.is_none() {
+        failed_start_among(&pods, failed()?, group.lws, cause.reason())
+    } else {
+        crash(group)?
     };
     let failure = NodeFailure {
         failed_start: !state::was_ready(&leader.meta),

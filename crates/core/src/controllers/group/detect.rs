@@ -16,7 +16,7 @@ use super::snapshot::{GroupSnapshot, was_worker_of};
 use super::{leader_exit, rules};
 use crate::cache::{Tombstone, leader_name};
 use crate::model::state::{self, WorkerRecord};
-use crate::model::{FailureKind, GroupView, Lws, Phase, Pod, Timers, Uid};
+use crate::model::{FailureClass, FailureKind, GroupView, Lws, Phase, Pod, Timers, Uid};
 use crate::plan::PlanError;
 
 /// Under `RecreateGroupAfterStart`, a group that has not started fails once kubelets have rejected
@@ -247,15 +247,17 @@ fn select<'a>(
         .map(|failed| failed.pod.earliest_disruption())
         .min();
     if let Some(disrupted_at) = first_disruption {
-        failures.retain(|failed| match (&failed.kind, failed.time(), disrupted_at) {
-            (FailureKind::Restarted, Some(crashed), Some(disrupted)) => crashed < disrupted,
-            // If the time of the crash or of the eviction is unknown, assume that the crash came
-            // later and ignore it. An eviction must not use up `maxGroupRestarts` or trigger a
-            // `FailGroup` rule.
-            // Test: `crash_is_the_consequence_of_an_eviction_if_either_has_no_time`.
-            (FailureKind::Restarted, _, _) => false,
-            _ => true,
-        });
+        failures.retain(
+            |failed| match (failed.kind.class(), failed.time(), disrupted_at) {
+                (FailureClass::Crash, Some(crashed), Some(disrupted)) => crashed < disrupted,
+                // If the time of the crash or of the eviction is unknown, assume that the crash came
+                // later and ignore it. An eviction must not use up `maxGroupRestarts` or trigger a
+                // `FailGroup` rule.
+                // Test: `crash_is_the_consequence_of_an_eviction_if_either_has_no_time`.
+                (FailureClass::Crash, _, _) => false,
+                _ => true,
+            },
+        );
     }
     failures
         .into_iter()

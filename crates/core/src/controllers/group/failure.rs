@@ -7,7 +7,7 @@ use lws_api::failure::{FailureAction, RecentFailure};
 use lws_api::names::label;
 
 use crate::model::state::recent_failures::truncate;
-use crate::model::{FailureKind, Lws, Pod, PodFailureCause, Restart, state};
+use crate::model::{FailureClass, FailureKind, Lws, Pod, PodFailureCause, Restart, state};
 
 /// The failure of one pod, and the action that `failurePolicy` selects for it.
 #[derive(Clone, Debug, PartialEq)]
@@ -41,10 +41,10 @@ impl<'a> PodFailure<'a> {
     /// Returns the time at which the container exited, or at which the pod was evicted or
     /// preempted.
     pub(super) fn time(&self) -> Option<Timestamp> {
-        match self.kind {
-            FailureKind::Restarted => self.restart?.finished,
-            _ => self.pod.conditions.disrupted_at(),
+        if self.kind.class() == FailureClass::Crash {
+            return self.restart?.finished;
         }
+        self.pod.conditions.disrupted_at()
     }
 
     /// Describes the failure for events, logs and the status.

@@ -145,7 +145,7 @@ fn emit(snapshot: &GroupSnapshot, verdict: GroupVerdict<'_>, now: Timestamp, pla
         }
         GroupVerdict::StoreFailure(group, failure) => {
             plan.steps
-                .extend(blame::record(&group, Some(&failure), now));
+                .extend(blame::record(&group, &failure.cause(), now));
             plan.steps
                 .extend(respond::record_failure(&group, &failure, now));
         }
@@ -170,7 +170,7 @@ fn emit_response(group: &GroupContext<'_>, response: Response, now: Timestamp, p
             if let Some(counts) = counts {
                 plan.steps.push(respond::store_counts(group, counts));
             }
-            plan.steps.extend(blame::record(group, None, now));
+            plan.steps.extend(blame::record(group, &cause, now));
             let removal = Removal::PodFailed(cause);
             plan.steps.extend(recreate::steps(group, &removal, now));
         }
@@ -179,7 +179,7 @@ fn emit_response(group: &GroupContext<'_>, response: Response, now: Timestamp, p
             restarts,
             wait,
         } => {
-            plan.steps.extend(blame::record(group, None, now));
+            plan.steps.extend(blame::record(group, &cause, now));
             plan.steps
                 .push(respond::start_backoff(group, cause, restarts, wait, now));
         }
@@ -194,7 +194,7 @@ fn emit_response(group: &GroupContext<'_>, response: Response, now: Timestamp, p
             // Test: `group_is_not_exhausted_by_a_stale_limit`.
             plan.steps
                 .push(check_owner(Kind::LeaderWorkerSet, &group.lws.meta));
-            plan.steps.extend(blame::record(group, None, now));
+            plan.steps.extend(blame::record(group, &cause, now));
             plan.steps
                 .extend(exhausted::terminate(group, Some(cause), now));
         }

@@ -70,8 +70,7 @@ fn crash_grace_period(group: &GroupContext<'_>, removal: &Removal<'_>) -> Option
     let cause = recorded.as_ref().or(removal.cause())?;
     cause
         .kind
-        .rule()
-        .class
+        .class()
         .ends_requests()
         .then_some(seconds.unsigned_abs())
 }

@@ -185,7 +185,7 @@ pub(super) fn record_failure(
     // unready, because it may have recovered. For a leader, the precondition of the patch below
     // does the same.
     // Test: `deadline_checks_that_the_worker_is_still_unready`.
-    if failed.kind.rule().class.is_deadline() && !failed.pod.is_leader() {
+    if failed.kind.class().is_deadline() && !failed.pod.is_leader() {
         steps.push(steps::verify_unready(failed.pod));
     }
     // For an evicted leader, use the time of the eviction. `status.recentFailures` may already list
