@@ -38,6 +38,7 @@ mod output;
 pub mod planner;
 pub mod readiness;
 mod reconcile;
+mod replicas;
 pub mod revision;
 mod scale_delay;
 pub mod scalers;

@@ -111,6 +111,10 @@ fn last_serving_group() -> Vec<Scenario> {
         scenario("fewer_slices_free_the_nodes_of_the_first", |seed| {
             fewer_slices(seed, DeletedNode(0), LOAD_SECONDS + HANDOVER_SECONDS)
         }),
+        scenario(
+            "fewer_slices_while_the_first_cannot_start",
+            slice_that_cannot_start,
+        ),
     ]
 }
 
@@ -127,6 +131,30 @@ fn fewer_slices(seed: u64, incident: Incident, seconds_down: u64) -> Case {
         at_most("seconds down", down, seconds_down)?;
         equal("sets", objects(world, Kind::LeaderWorkerSet).count(), 2)?;
         last_image_serves(world, &experiment)
+    })
+}
+
+/// The first slice fails at every start, so the second stays for good, and the status says so.
+fn slice_that_cannot_start(seed: u64) -> Case {
+    let events = [
+        (0, Image("v1", Some(ImageFault::Unpullable))),
+        (10, CrashOn(0)),
+        (90, MergePatch(json!({"spec": {"slices": 1}}))),
+    ];
+    let mut experiment = plain(seed, &[1, 1], 0, &events);
+    experiment.slices = 2;
+    experiment.with_policies().check(move |world: &World| {
+        equal(
+            "seconds down",
+            Outcome::of(world, &experiment).down_seconds,
+            0,
+        )?;
+        let set = world.store.get(&experiment.key());
+        let status = set.map(|it| it["status"].to_string()).unwrap_or_default();
+        ensure(
+            status.contains("Slice 1 stays until another serves"),
+            status,
+        )
     })
 }
 

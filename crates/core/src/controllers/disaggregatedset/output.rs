@@ -42,6 +42,8 @@ pub(super) struct DsStatusInput {
     pub invalid_children: Option<String>,
     /// Advice for the user on which spec change would unblock the rollout.
     pub remedy: Option<String>,
+    /// The removed slice that stays, because it is the last one that serves.
+    pub kept_slice: Option<u32>,
     /// The indexes of the slices that wait for other slices to finish updating.
     pub waiting_slices: Vec<i32>,
 }

@@ -92,24 +92,24 @@ impl DsSnapshot {
     pub(super) fn awaits_surge_eviction(&self, timers: &Timers) -> bool {
         let is_stalled = self.ds.status.record.phase.is_stalled();
         let is_awaited = |child: &SurgeEvictions| child.delays_rollout(is_stalled, timers);
-        let may_serve = |role: &DsChild| {
+        let children = &self.children.list;
+        self.surge_evictions.iter().any(is_awaited)
+            && !children.iter().any(|child| self.is_target(child))
+            && children.iter().any(|child| self.may_serve(child, timers))
+    }
+
+    /// Checks whether `child` has replicas, and each role of its slice and revision has a group that
+    /// is ready or has only just become unready.
+    pub(super) fn may_serve(&self, child: &DsChild, timers: &Timers) -> bool {
+        let has_group = |role: &DsChild| {
             let mut groups = self.observation(role).into_iter().flat_map(|it| &it.groups);
             role.replicas() == 0
                 || role.lws.status.ready_replicas > 0
                 || groups.any(|group| group.is_newly_unready(timers))
         };
-        let serves = |child: &DsChild| {
-            let roles = self.children.in_slice(child.slice);
-            roles
-                .filter(|it| it.revision() == child.revision())
-                .all(may_serve)
-        };
-        let children = &self.children.list;
-        self.surge_evictions.iter().any(is_awaited)
-            && !children.iter().any(|child| self.is_target(child))
-            && children
-                .iter()
-                .any(|child| child.replicas() > 0 && serves(child))
+        let slice = self.children.in_slice(child.slice);
+        let mut roles = slice.filter(|it| it.revision() == child.revision());
+        child.replicas() > 0 && roles.all(has_group)
     }
 
     /// Lists the children of the current revision, except those of removed slices.

@@ -5,16 +5,16 @@
 
 mod conditions;
 mod failure;
-mod replicas;
 mod scaler;
 
 use jiff::Timestamp;
 use lws_api::disaggregatedset::{DisaggregatedSetStatus, ReplicaStatus};
 use lws_api::record::StatusRecord;
 
-use self::conditions::DsHealth;
+use self::conditions::{Advice, DsHealth};
 use super::events;
 use super::output::DsPlan;
+use super::replicas;
 use super::snapshot::DsSnapshot;
 use super::targets::DesiredRole;
 use crate::model::{Kind, Target, Timers};
@@ -75,7 +75,10 @@ fn status_steps(
             &status_input.desired,
             failure,
             dry_run.rejection.map(Stall::Rejected),
-            status_input.remedy.as_deref(),
+            Advice {
+                remedy: status_input.remedy.as_deref(),
+                kept_slice: status_input.kept_slice,
+            },
             timers,
         )
     };
@@ -91,13 +94,12 @@ fn status_steps(
 ///
 /// - `failure` explains why this reconcile could not write a child or scaler.
 /// - `stalled` explains why the rollout cannot start.
-/// - `remedy` advises the user on how to unblock the rollout.
 fn ds_status(
     snapshot: &DsSnapshot,
     desired: &[DesiredRole],
     failure: Option<ConditionDetail>,
     stalled: Option<Stall>,
-    remedy: Option<&str>,
+    advice: Advice<'_>,
     timers: &Timers,
 ) -> DisaggregatedSetStatus {
     let generation = snapshot.ds.meta.generation;
@@ -122,11 +124,16 @@ fn ds_status(
     };
     let entries = status.entries();
     let health = DsHealth::assess(
-        snapshot, &entries, desired, failure, stalled, remedy, timers,
+        snapshot, &entries, desired, failure, stalled, advice, timers,
     );
     status.conditions = conditions::conditions(snapshot, &entries, &health, timers.now);
-    status.state =
-        conditions::report_state(snapshot, &entries, remedy, &mut status.conditions, timers);
+    status.state = conditions::report_state(
+        snapshot,
+        &entries,
+        advice.remedy,
+        &mut status.conditions,
+        timers,
+    );
     status.record = health.record(snapshot, timers);
     status.rollout_progress = health.progress;
     status

@@ -114,7 +114,7 @@ impl<'a> DsDecisions<'a> {
         };
         Self {
             missing_scalers: missing_scalers(snapshot, &scalers),
-            kept_slice: last_slice::kept(snapshot, &desired),
+            kept_slice: last_slice::kept(snapshot, &desired, timers),
             scalers,
             desired,
             scale_delays,
@@ -157,12 +157,6 @@ impl<'a> DsDecisions<'a> {
             .filter(|slice| slice.awaits_other_slices)
             .filter_map(|slice| i32::try_from(slice.index).ok())
             .collect()
-    }
-
-    /// Returns advice for the user on how to end a wait.
-    pub fn remedy(&self) -> Option<String> {
-        let of_rollout = self.slices.iter().find_map(|it| it.remedy.clone());
-        of_rollout.or_else(|| self.kept_slice.map(last_slice::remedy))
     }
 
     /// Returns the error message of the first slice that has invalid or too many children.

@@ -32,6 +32,15 @@ const MAX_CHILD_REPORTS: usize = 3;
 /// The status and detail of a condition. `None` removes the condition.
 type DsCondition = Option<(&'static str, ConditionDetail)>;
 
+/// What the user can do to end a wait.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Advice<'a> {
+    /// The spec change that would unblock the rollout.
+    pub remedy: Option<&'a str>,
+    /// The removed slice that stays, because it is the last one that serves.
+    pub kept_slice: Option<u32>,
+}
+
 /// Why a DisaggregatedSet differs from its spec. Its conditions are derived from this.
 ///
 /// For example, if a new child exceeds a quota, `pending` names the role that lacks groups and
@@ -62,15 +71,18 @@ impl DsHealth {
         desired: &[DesiredRole],
         failure: Option<ConditionDetail>,
         stalled: Option<Stall>,
-        remedy: Option<&str>,
+        advice: Advice<'_>,
         timers: &Timers,
     ) -> Self {
         let stalled = stalled.or_else(|| current_children(snapshot).find_map(stall_of));
         let child_failure = current_children(snapshot).find_map(write_failure_of);
         // If new pods are failing, omit the advice to raise `maxUnavailable`. More capacity would
         // not fix them, so following it would only cause an outage.
-        let remedy =
-            remedy.filter(|_| first_condition(current_children(snapshot), PODS_FAILING).is_none());
+        let is_failing = first_condition(current_children(snapshot), PODS_FAILING).is_some();
+        let kept = advice.kept_slice.map(|slice| {
+            format!("Slice {slice} stays until another serves; to remove it now, delete its LeaderWorkerSets")
+        });
+        let remedy = kept.as_deref().or(advice.remedy.filter(|_| !is_failing));
         // Even if all counts match the spec, the rollout is not complete while it is stalled or a
         // child reports `ReplicaFailure`.
         let pending = pending(snapshot, entries, desired)

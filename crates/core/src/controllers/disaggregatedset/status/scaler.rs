@@ -3,7 +3,7 @@
 use lws_api::names::{ds_label, label};
 use lws_api::rolescaler::DisaggregatedSetRoleScalerStatus;
 
-use super::replicas;
+use crate::controllers::disaggregatedset::replicas;
 use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
 use crate::controllers::disaggregatedset::targets::ScalingUnit;
 use crate::model::Timers;

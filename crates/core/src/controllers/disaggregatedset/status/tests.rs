@@ -75,7 +75,14 @@ fn status(spec: Value, before: Value, children: Vec<DsChild>) -> DisaggregatedSe
     let mut observed = snapshot(ds, children);
     observed.target.revision = "new".to_owned();
     let desired = desired_roles(&observed.ds.spec, |_| None);
-    ds_status(&observed, &desired, None, None, None, &Timers::new(NOW))
+    ds_status(
+        &observed,
+        &desired,
+        None,
+        None,
+        Advice::default(),
+        &Timers::new(NOW),
+    )
 }
 
 /// Returns each role's desired (-1 if unknown), current, ready and updated replicas.

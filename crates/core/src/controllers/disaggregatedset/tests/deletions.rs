@@ -69,11 +69,16 @@ fn removed_slice_stays_only_while_it_serves_last() {
         (["p", "pd", "pd"], vec![2]),
         (["", "d", "pd"], vec![1]),
         (["p", "d", "p"], vec![1, 2]),
+        // The desired slice has no LeaderWorkerSet for decode.
+        (["p-", "pd", "pd"], vec![2]),
     ] {
         let ds = default_ds();
         let mut children = Vec::new();
         for (slice, roles) in (0..).zip(ready) {
             for role in ["prefill", "decode"] {
+                if role == "decode" && roles.contains('-') {
+                    continue;
+                }
                 let groups = i32::from(roles.contains(&role[..1]));
                 let status = json!({"status": {"replicas": 1, "readyReplicas": groups}});
                 children.push(patched(&built_child(&ds, slice, HASH, role), status));

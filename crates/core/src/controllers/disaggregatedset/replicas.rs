@@ -119,7 +119,7 @@ fn stored(snapshot: &DsSnapshot, role: &str, sub_role: Option<&str>) -> Option<R
 
 /// Lists the children whose revision can serve in their slice, because every required role has a
 /// ready group there.
-fn serving_children<'a>(
+pub(super) fn serving_children<'a>(
     snapshot: &'a DsSnapshot,
     desired: &[DesiredRole],
     timers: &Timers,
