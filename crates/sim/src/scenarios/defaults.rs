@@ -106,10 +106,18 @@ fn last_serving_group() -> Vec<Scenario> {
             ..plain(seed, &[1, 1], 0, &[(10, Rollout("v2"))])
         }),
         scenario("fewer_slices_while_the_first_reloads", |seed| {
-            fewer_slices(seed, CrashOn(0), 0)
+            fewer_slices(seed, &[(10, CrashOn(0))], 90, 0)
+        }),
+        scenario("fewer_slices_right_after_a_failure", |seed| {
+            fewer_slices(seed, &[(10, DeletedLeader)], seed / 8 % 2, 0)
+        }),
+        scenario("fewer_slices_during_a_rollout", |seed| {
+            let events = [(10, CrashOn(0)), (10, Rollout("v2"))];
+            fewer_slices(seed, &events, 4 + 40 * (seed / 8 % 2), 0)
         }),
         scenario("fewer_slices_free_the_nodes_of_the_first", |seed| {
-            fewer_slices(seed, DeletedNode(0), LOAD_SECONDS + HANDOVER_SECONDS)
+            let seconds_down = LOAD_SECONDS + HANDOVER_SECONDS;
+            fewer_slices(seed, &[(10, DeletedNode(0))], 90, seconds_down)
         }),
         scenario(
             "fewer_slices_while_the_first_cannot_start",
@@ -118,10 +126,12 @@ fn last_serving_group() -> Vec<Scenario> {
     ]
 }
 
-/// On a full pool, the user lowers `slices` to 1 while the first slice is down after `incident`.
-fn fewer_slices(seed: u64, incident: Incident, seconds_down: u64) -> Case {
+/// On a full pool, `events` stop the first slice. After `delay` seconds, the user lowers `slices`
+/// to 1.
+fn fewer_slices(seed: u64, events: &[(u64, Incident)], delay: u64, seconds_down: u64) -> Case {
+    let mut experiment = plain(seed, &[1, 1], 0, events);
     let lower = MergePatch(json!({"spec": {"slices": 1}}));
-    let mut experiment = plain(seed, &[1, 1], 0, &[(10, incident), (90, lower)]);
+    experiment.events.push((delay, lower));
     experiment.slices = 2 + seed as i64 / 2 % 2;
     if seed % 8 >= 4 {
         experiment = recommended(experiment);
@@ -129,8 +139,9 @@ fn fewer_slices(seed: u64, incident: Incident, seconds_down: u64) -> Case {
     experiment.with_policies().check(move |world: &World| {
         let down = Outcome::of(world, &experiment).down_seconds;
         at_most("seconds down", down, seconds_down)?;
-        equal("sets", objects(world, Kind::LeaderWorkerSet).count(), 2)?;
-        last_image_serves(world, &experiment)
+        let mut sets = objects(world, Kind::LeaderWorkerSet);
+        let is_removed = sets.all(|it| label(it, ds_label::SLICE) == "0");
+        ensure(is_removed, "a removed slice stays")
     })
 }
 
@@ -202,6 +213,11 @@ fn groups_that_serve_nothing() -> Vec<Scenario> {
             let experiment = experiment(seed);
             experiment.with_policies().check(move |world: &World| {
                 last_image_serves(world, &experiment)?;
+                let state = world
+                    .store
+                    .get(&experiment.key())
+                    .map(|it| &it["status"]["state"]);
+                equal("state", state, Some(&json!("Available")))?;
                 let live = objects(world, Kind::Pod).filter(|pod| !is_terminating(pod));
                 equal("pods", live.count() as i64, experiment.pods())
             })

@@ -139,7 +139,7 @@ impl<'a> DsDecisions<'a> {
             // reconcile.
             return !self.awaits_scalers();
         }
-        self.slices.iter().any(SliceDecision::is_in_progress)
+        self.kept_slice.is_some() || self.slices.iter().any(SliceDecision::is_in_progress)
     }
 
     pub fn blocked_slices(&self) -> Vec<u32> {
