@@ -236,6 +236,15 @@ fn groups_that_serve_nothing() -> Vec<Scenario> {
                 ..fails_at_every_start(seed, fault(seed))
             }
         }),
+        // All seeds use Ordinal identity, because only an index can be left without capacity.
+        recovers("early_fix_takes_the_index_of_a_crashing_group", |seed| {
+            let mut experiment = fails_at_every_start(0, ImageFault::Crashes);
+            (experiment.load_seconds, experiment.warm_load_seconds) = (8, 8);
+            // The fix comes in the first minute after the second failed start.
+            experiment.events[2].0 = 24 + 2 * seed;
+            experiment.has_quota = seed % 2 == 1;
+            experiment
+        }),
         recovers(
             "fix_gets_the_capacity_of_a_crashing_revision_without_policies",
             |seed| without_policies(seed, fails_at_every_start(seed, ImageFault::Crashes)),

@@ -148,11 +148,9 @@ pub(crate) fn sts_state(
                 .non_serving_groups
                 .may_all_recover(revision_key, timers),
         old_groups_cannot_serve: may_replace
-            && snapshot.non_serving_groups.are_all_down_for_good(
-                revision_key,
-                limits.desired_replicas,
-                timers,
-            ),
+            && snapshot
+                .non_serving_groups
+                .are_all_down_for_good(revision_key, limits.desired_replicas),
         rejects_old_leaders: rejects_old_leaders(snapshot, sts, revision_key),
         is_rollback: snapshot.rollback(revision_key).is_rollback,
     }

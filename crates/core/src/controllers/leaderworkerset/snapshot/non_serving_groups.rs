@@ -118,22 +118,20 @@ impl NonServingGroups {
     }
 
     /// Returns whether there are unready old groups below the index `desired`, and each of them is
-    /// unable to serve and has an unready leader. A group is old if its revision is not `revision`.
-    pub(crate) fn are_all_down_for_good(
-        &self,
-        revision: &str,
-        desired: u32,
-        timers: &Timers,
-    ) -> bool {
+    /// unable to serve or has a failed revision. A group is old if its revision is not `revision`.
+    ///
+    /// This decides how a rollout begins, so a failed revision gets no minute to recover. A surge
+    /// group would otherwise take the capacity of an index between two of its starts.
+    // Test: `early_fix_takes_the_index_of_a_crashing_group`.
+    pub(crate) fn are_all_down_for_good(&self, revision: &str, desired: u32) -> bool {
         let is_desired =
             |group: &&RetirementCandidate| group.leader.meta.group_index() < Some(desired);
+        let has_failed =
+            |leader: &Pod| self.failed.contains_key(leader.meta.label(label::REVISION));
         let mut groups = self.old(revision).filter(is_desired).peekable();
         // Between two starts, a crashing group may have no pods.
-        let mut failed = self.failed.values();
-        let are_all_failing =
-            self.have_all_failed && failed.all(|it| it.must_release_capacity(timers));
-        (groups.peek().is_some() || are_all_failing)
-            && groups.all(|group| self.is_down_for_good(group, timers))
+        (groups.peek().is_some() || self.have_all_failed)
+            && groups.all(|group| group.cannot_serve || has_failed(&group.leader))
     }
 
     /// Returns whether old groups with an unready leader exist, and all of them became unready so

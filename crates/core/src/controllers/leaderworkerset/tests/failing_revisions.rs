@@ -284,7 +284,7 @@ fn failing_revision_releases_its_capacity_after_a_minute_in_which_nothing_serves
         let set = set(json!([entry("old", reason, since)]));
         let observed = observed(set, groups).non_serving_groups;
         assert_eq!(
-            observed.are_all_down_for_good("new", 1, &Timers::new(NOW)),
+            observed.releases_capacity("old", &Timers::new(NOW)),
             expected,
             "{reason} since {since}, {groups}"
         );
