@@ -9,4 +9,5 @@ pub mod json;
 pub mod numbers;
 pub(super) mod quantity;
 pub(crate) mod resource_version;
+pub(crate) mod text;
 pub(super) mod timers;

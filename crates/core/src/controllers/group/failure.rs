@@ -6,7 +6,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use lws_api::failure::{FailureAction, RecentFailure};
 use lws_api::names::label;
 
-use crate::model::state::recent_failures::truncate;
+use crate::model::text::truncate;
 use crate::model::{FailureClass, FailureKind, Lws, Pod, PodFailureCause, Restart, state};
 
 /// The failure of one pod, and the action that `failurePolicy` selects for it.

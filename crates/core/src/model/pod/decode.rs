@@ -10,7 +10,7 @@ use super::conditions::{DISRUPTION_TARGET, TERMINATION_TARGET};
 use super::restart::{is_sidecar, restarts};
 use super::{Phase, Pod, accelerators};
 use crate::model::state::compute_domain::is_valid_name;
-use crate::model::state::recent_failures::truncate;
+use crate::model::text::truncate;
 use crate::model::{
     AwaitedClaim, BlockedContainer, Meta, PartialReadiness, PodConditions, SchedulerReport, state,
     wire,

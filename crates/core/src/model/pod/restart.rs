@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Phase;
-use crate::model::state::recent_failures::truncate;
+use crate::model::text::truncate;
 use crate::model::wire;
 
 /// A restarted container and its last termination.

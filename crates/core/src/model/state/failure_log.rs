@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use lws_api::capacity::{AvoidNodes, MAX_AVOIDED_NODES, NodeFailure};
 use lws_api::names::label;
 
-use super::recent_failures::truncate;
+use crate::model::text::truncate;
 use crate::model::{Ds, Kind, Lws, Phase, Pod, Target, Uid};
 
 /// The recent pod failures from which `capacityPolicy.avoidNodes` decides which nodes to avoid.

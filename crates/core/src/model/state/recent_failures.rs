@@ -4,8 +4,6 @@ use lws_api::failure::{MAX_RECENT_FAILURES, RecentFailure};
 
 use crate::model::FailureClass;
 
-const MAX_MESSAGE_CHARS: usize = 256;
-
 /// Merges two lists of failures, newest first and without duplicates. If the result is too long,
 /// evictions and preemptions are dropped first, so that a node drain does not displace crashes.
 ///
@@ -54,16 +52,6 @@ pub(crate) fn describe(failure: &RecentFailure) -> String {
     text
 }
 
-/// Shortens a message to its last characters, because a log or a Python traceback ends with the
-/// error.
-pub(crate) fn truncate(message: &str) -> &str {
-    let message = message.trim();
-    let start = message.char_indices().nth_back(MAX_MESSAGE_CHARS - 1);
-    start
-        .and_then(|(start, _)| message.get(start..))
-        .unwrap_or(message)
-}
-
 #[cfg(test)]
 mod tests {
     use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -103,11 +91,5 @@ mod tests {
             assert_eq!(merged, [12, 11, 10, 9, 8, 7, 6, 5, 4, 0].map(failure));
             assert_eq!(merge(&merged, &all), merged);
         }
-    }
-
-    #[test]
-    fn long_message_keeps_its_last_characters() {
-        assert_eq!(truncate("short\n"), "short");
-        assert_eq!(truncate(&("é".repeat(999) + "!")), "é".repeat(255) + "!");
     }
 }

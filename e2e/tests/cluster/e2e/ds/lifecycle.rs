@@ -4,7 +4,7 @@
 
 use anyhow::Result;
 use lws_api::names::{ds_annotation, ds_label};
-use lws_e2e::{DsBuilder, Kind, Verb, on_shared_cluster};
+use lws_e2e::{DsBuilder, Kind, NamespaceState, Verb, on_shared_cluster, wait_for};
 use serde_json::{Value, json};
 
 /// Builds a DisaggregatedSet whose revision upstream names `69150551`.
@@ -195,6 +195,47 @@ async fn adding_and_removing_slices_restarts_no_pod() -> Result<()> {
         }
         ctx.wait_for_event("Normal", "LWSDeleted", "of removed slice 2")
             .await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn removed_slice_stays_until_a_remaining_one_serves() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let make_slice_ready = async |slice: &str| -> Result<()> {
+            let children: Vec<String> = {
+                let state = ctx.state();
+                let children = state.children("llm").into_iter();
+                let own = children.filter(|it| it.label(ds_label::SLICE) == Some(slice));
+                own.map(|it| it.name().to_owned()).collect()
+            };
+            for child in children {
+                ctx.wait_for_pods(&child, 1).await?;
+                ctx.make_group_ready(&child, 0).await?;
+                ctx.wait_for_ready_groups(&child, 1).await?;
+            }
+            Ok(())
+        };
+        let has_children =
+            |count| move |state: &NamespaceState| state.children("llm").len() == count;
+        let ds = DsBuilder::new("llm", &[("prefill", 1), ("decode", 1)]).manual_readiness();
+        ctx.create(ds.spec(json!({"slices": 3}))).await?;
+        ctx.wait_for("all slices exist", has_children(6)).await?;
+        make_slice_ready("2").await?;
+
+        let one_slice = json!({"spec": {"slices": 1}});
+        ctx.patch(Kind::DisaggregatedSet, "llm", one_slice).await?;
+        wait_for("the status says that slice 2 stays", async || {
+            let set = ctx.kubectl_line("get disaggregatedset/llm -o json").await?;
+            Ok(set.contains("Slice 2 stays until another serves"))
+        })
+        .await?;
+        ctx.wait_for("only slice 1 is removed", has_children(4))
+            .await?;
+
+        make_slice_ready("0").await?;
+        ctx.wait_for("slice 2 is removed", has_children(2)).await?;
+        ctx.wait_for_ds_available("llm").await
     })
     .await
 }
