@@ -75,7 +75,7 @@ pub fn worker_sts(group: &WorkerSts<'_>) -> Value {
         &lws.key().namespace,
     );
     // The StatefulSet can outlive its set, and create claims that nothing would delete. The leader
-    // StatefulSet needs no such annotation, because it is deleted together with the set.
+    // StatefulSet gets no such annotation, because upstream could not update it after a switch back.
     // Test: `only_claims_that_go_with_their_set_are_annotated`.
     if [group.spec, &lws.spec].into_iter().all(deletes_claims) {
         let (key, value) = state::encode_deleted_unless_adopted();

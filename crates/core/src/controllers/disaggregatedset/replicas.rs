@@ -124,13 +124,7 @@ pub(super) fn serving_children<'a>(
     desired: &[DesiredRole],
     timers: &Timers,
 ) -> Vec<&'a DsChild> {
-    let mut revisions: BTreeMap<_, Vec<&DsChild>> = BTreeMap::new();
-    for child in &snapshot.children.list {
-        revisions
-            .entry((child.slice, child.revision()))
-            .or_default()
-            .push(child);
-    }
+    let mut revisions = by_revision(snapshot.children.list.iter());
     revisions.retain(|(_, revision), children| {
         let has_ready = |role: &str, sub_role: Option<&str>| {
             sum(snapshot, children.iter().copied(), role, sub_role, timers)
@@ -154,6 +148,18 @@ pub(super) fn serving_children<'a>(
         }))
     });
     revisions.into_values().flatten().collect()
+}
+
+/// Groups `children` by their slice and revision.
+pub(super) fn by_revision<'a>(
+    children: impl Iterator<Item = &'a DsChild>,
+) -> BTreeMap<(u32, &'a str), Vec<&'a DsChild>> {
+    let mut revisions: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for child in children {
+        let roles = revisions.entry((child.slice, child.revision()));
+        roles.or_default().push(child);
+    }
+    revisions
 }
 
 /// Sums the group counts of `role` over `children`. Returns `None` if a child's groups cannot be

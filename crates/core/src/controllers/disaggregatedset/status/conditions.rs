@@ -32,13 +32,30 @@ const MAX_CHILD_REPORTS: usize = 3;
 /// The status and detail of a condition. `None` removes the condition.
 type DsCondition = Option<(&'static str, ConditionDetail)>;
 
-/// What the user can do to end a wait.
+/// The inputs for the advice that is appended to the messages of conditions.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Advice<'a> {
     /// The spec change that would unblock the rollout.
     pub remedy: Option<&'a str>,
     /// The removed slice that stays, because it is the last one that serves.
     pub kept_slice: Option<u32>,
+}
+
+impl Advice<'_> {
+    fn message(self, snapshot: &DsSnapshot) -> Option<String> {
+        if let Some(slice) = self.kept_slice {
+            return Some(format!(
+                "Slice {slice} stays until another serves; to remove it now, delete its \
+                 LeaderWorkerSets"
+            ));
+        }
+        // If new pods are failing, omit the advice to raise `maxUnavailable`. More capacity would
+        // not fix them, so following it would only cause an outage.
+        if first_condition(current_children(snapshot), PODS_FAILING).is_some() {
+            return None;
+        }
+        self.remedy.map(str::to_owned)
+    }
 }
 
 /// Why a DisaggregatedSet differs from its spec. Its conditions are derived from this.
@@ -76,13 +93,8 @@ impl DsHealth {
     ) -> Self {
         let stalled = stalled.or_else(|| current_children(snapshot).find_map(stall_of));
         let child_failure = current_children(snapshot).find_map(write_failure_of);
-        // If new pods are failing, omit the advice to raise `maxUnavailable`. More capacity would
-        // not fix them, so following it would only cause an outage.
-        let is_failing = first_condition(current_children(snapshot), PODS_FAILING).is_some();
-        let kept = advice.kept_slice.map(|slice| {
-            format!("Slice {slice} stays until another serves; to remove it now, delete its LeaderWorkerSets")
-        });
-        let remedy = kept.as_deref().or(advice.remedy.filter(|_| !is_failing));
+        let remedy = advice.message(snapshot);
+        let remedy = remedy.as_deref();
         // Even if all counts match the spec, the rollout is not complete while it is stalled or a
         // child reports `ReplicaFailure`.
         let pending = pending(snapshot, entries, desired)

@@ -1,13 +1,11 @@
 //! Keeps a lower `spec.slices` from stopping the last slice that serves without need.
 
-use std::collections::BTreeMap;
-
+use super::slices::has_lasted;
 use crate::controllers::disaggregatedset::children::DsChild;
 use crate::controllers::disaggregatedset::readiness::{ChildGroup, Observation};
-use crate::controllers::disaggregatedset::replicas::serving_children;
+use crate::controllers::disaggregatedset::replicas::{by_revision, serving_children};
 use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
 use crate::controllers::disaggregatedset::targets::DesiredRole;
-use crate::model::recovery::ROLLOUT_TOLERANCE;
 use crate::model::{Placement, Timers};
 
 /// Returns the slice at or above `spec.slices` that must stay, because no desired slice serves yet.
@@ -74,27 +72,14 @@ fn needs_capacity_of(snapshot: &DsSnapshot, slice: u32, other: u32, timers: &Tim
 /// slice is assumed to occupy it if the role waits for quota or in a queue, or if the manager does
 /// not watch Nodes.
 fn waits_for(snapshot: &DsSnapshot, role: &Observation, other: u32, timers: &Timers) -> bool {
-    let has_lasted =
-        |since: Option<_>| since.is_some_and(|it| timers.has_expired(it, ROLLOUT_TOLERANCE));
     let is_queued = |group: &ChildGroup| {
-        group.placement == Placement::Queued && has_lasted(group.leader.meta.creation_timestamp)
+        group.placement == Placement::Queued
+            && has_lasted(group.leader.meta.creation_timestamp, timers)
     };
     let others = snapshot.children.in_slice(other);
     let mut groups = others
         .filter_map(|it| snapshot.observation(it))
         .flat_map(|it| &it.groups);
     let could_use = role.demand.is_unknown || groups.any(|group| role.demand.could_use(group));
-    (could_use && has_lasted(role.unschedulable_since)) || role.groups.iter().any(is_queued)
-}
-
-/// Groups `children` by their slice and revision.
-fn by_revision<'a>(
-    children: impl Iterator<Item = &'a DsChild>,
-) -> BTreeMap<(u32, &'a str), Vec<&'a DsChild>> {
-    let mut revisions: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for child in children {
-        let roles = revisions.entry((child.slice, child.revision()));
-        roles.or_default().push(child);
-    }
-    revisions
+    (could_use && has_lasted(role.unschedulable_since, timers)) || role.groups.iter().any(is_queued)
 }

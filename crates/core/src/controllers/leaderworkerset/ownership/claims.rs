@@ -132,7 +132,7 @@ fn assess(
         policy.when_scaled && (is_annotated || i64::from(group) < i64::from(with_surge));
     let controller = meta.controller_ref.as_ref().map(|owner| &owner.uid);
     // Do not adopt an ownerless claim whose group index is beyond the replicas. It may be left from
-    // an earlier LWS.
+    // an earlier LWS. The exception is a new claim, whose annotation shows that no LWS has used it.
     // Test: `adopts_and_deletes_only_claims_that_this_lws_used`.
     let is_new = state::is_deleted_unless_adopted(meta);
     if controller.is_none() && !is_annotated && !is_new && i64::from(group) >= i64::from(with_surge)
