@@ -14,6 +14,7 @@ mod deleted_worker_sts;
 mod disruption;
 mod failed_starts;
 mod index;
+mod new_claims;
 mod nodes;
 mod observed_failures;
 mod ownership;
@@ -80,6 +81,8 @@ pub struct Cache {
     claims: Objects<VolumeClaim>,
     claims_by_lws: Index<ObjectKey>,
     claims_by_ds: Index<ObjectKey>,
+    /// By the key of a LeaderWorkerSet, which may be gone.
+    new_claims: BTreeMap<ObjectKey, new_claims::NewClaims>,
     ready_workers: ready_workers::ReadyWorkers,
     claims_by_controller: Index<Uid>,
     /// Objects without a controller, by the LeaderWorkerSet in their labels and by kind.
@@ -552,6 +555,9 @@ impl Cache {
             update_index(&mut self.children_by_ds, &delta, Meta::ds_key);
             self.track_lws_failures(&delta, &mut triggers);
             self.forget_evictions(&delta);
+            if let Some(lws) = &delta.new {
+                self.track_claim_policy(lws);
+            }
             if let Some(lws) = delta.deletion() {
                 self.observed_failures.remove(&lws.meta.uid);
             }
@@ -650,7 +656,7 @@ impl Cache {
             self.track_ds_failures(&delta, &mut triggers);
             triggers.add_for_ds(&delta);
         }
-        self.trigger_claim_owners(&mut triggers);
+        self.track_role_policies(&mut triggers);
         triggers
     }
 
@@ -704,6 +710,7 @@ impl Cache {
             self.track_failed_start(&delta, &mut triggers);
             self.trigger_for_good_start(&delta, &mut triggers);
             self.track_lost_pod(&delta, &mut triggers);
+            self.track_claim_user(&delta, &mut triggers);
             self.trigger_for_budget(&delta, &mut triggers);
             self.trigger_for_pod(&delta, &mut triggers, &mut waiting);
             self.trigger_for_placement(&delta, &mut triggers);

@@ -73,6 +73,7 @@ pub use values::numbers;
 pub use values::quantity::Quantity;
 pub use values::timers::Timers;
 pub(crate) use values::{clock, resource_version, text};
+pub(crate) use volume_claim::RetentionPolicy;
 pub use volume_claim::VolumeClaim;
 pub use workload::deployment::{Deployment, DeploymentStatus, ReplicaSet};
 pub use workload::stateful_set::{StatefulSet, StatefulSetStatus};

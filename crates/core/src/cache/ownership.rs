@@ -25,14 +25,17 @@ impl Cache {
         self.claims_by_ds.lookup(ds, &self.claims)
     }
 
-    /// When the spec of a DisaggregatedSet changes, enqueues its LeaderWorkerSets that have
-    /// PersistentVolumeClaims, because that spec contains their retention policy.
-    pub(super) fn trigger_claim_owners(&self, triggers: &mut Triggers) {
-        for ds in &triggers.ds_spec_changed {
-            for lws in self.children_of(ds) {
-                if self.claims_of(lws.key()).next().is_some() {
-                    triggers.lws.insert(lws.key().clone());
-                }
+    /// When the spec of a DisaggregatedSet changes, applies its retention policies to its
+    /// LeaderWorkerSets, and enqueues those that have PersistentVolumeClaims.
+    pub(super) fn track_role_policies(&mut self, triggers: &mut Triggers) {
+        let children = triggers
+            .ds_spec_changed
+            .iter()
+            .flat_map(|ds| self.children_of(ds));
+        for lws in Vec::from_iter(children.cloned()) {
+            self.track_claim_policy(&lws);
+            if self.claims_of(lws.key()).next().is_some() {
+                triggers.lws.insert(lws.key().clone());
             }
         }
     }
@@ -62,8 +65,10 @@ impl Cache {
     pub fn apply_claims(&mut self, change: Change<VolumeClaim>) -> Triggers {
         self.record_latest_version(Kind::PersistentVolumeClaim, &change);
         let mut triggers = Triggers::default();
+        let is_listed = matches!(change, Change::Relisted(_));
         for delta in deltas(&self.claims, change) {
             replace(&mut self.claims, &delta);
+            self.track_new_claim(&delta, is_listed);
             update_index(&mut self.claims_by_lws, &delta, Meta::lws_key);
             update_index(&mut self.claims_by_ds, &delta, Meta::ds_key);
             update_index(&mut self.claims_by_controller, &delta, controller_uid);

@@ -3,6 +3,7 @@
 
 mod failed_starts;
 mod hash;
+mod new_claims;
 mod predicates;
 mod properties;
 mod reads;

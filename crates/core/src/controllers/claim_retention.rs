@@ -1,40 +1,13 @@
-//! Reads `persistentVolumeClaimRetentionPolicy`, and identifies the PersistentVolumeClaims (claims)
-//! of a LeaderWorkerSet (LWS) to which it applies.
+//! Identifies the PersistentVolumeClaims (claims) of a LeaderWorkerSet (LWS) to which
+//! `persistentVolumeClaimRetentionPolicy` applies, and releases those that are to be retained.
 
-use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::CLAIMS_FINALIZER;
 use serde_json::json;
 
-use crate::model::{Ds, Kind, Lws, Meta, Uid, VolumeClaim};
+use crate::model::{Kind, Lws, Meta, Uid, VolumeClaim};
 use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::ownership::group_name;
 use crate::plan::{Intent, OnError, Reason, Step};
-
-/// Which fields of `persistentVolumeClaimRetentionPolicy` are set to `Delete`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct RetentionPolicy {
-    pub when_deleted: bool,
-    pub when_scaled: bool,
-}
-
-impl RetentionPolicy {
-    /// Returns the policy of a LeaderWorkerSet or of the template of a role.
-    pub(crate) fn new(spec: &LeaderWorkerSetSpec) -> Self {
-        let policy = &spec
-            .leader_worker_template
-            .persistent_volume_claim_retention_policy;
-        policy.as_ref().map_or_else(Self::default, |policy| Self {
-            when_deleted: policy.when_deleted.as_deref() == Some("Delete"),
-            when_scaled: policy.when_scaled.as_deref() == Some("Delete"),
-        })
-    }
-
-    /// Returns the current policy of a role, or `None` if the role was removed.
-    pub(crate) fn for_role(ds: &Ds, name: &str) -> Option<Self> {
-        let role = ds.spec.roles.iter().find(|role| role.name == name)?;
-        role.spec.as_ref().map(Self::new)
-    }
-}
 
 /// Returns whether deleting the LeaderWorkerSet also deletes `claim`, because the set or one of its
 /// StatefulSets controls the claim.

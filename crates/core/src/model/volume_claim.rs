@@ -1,12 +1,13 @@
-//! PersistentVolumeClaims. Only their metadata is cached.
+//! PersistentVolumeClaims, of which only the metadata is cached, and their retention policy.
 
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use kube::core::PartialObjectMeta;
-use lws_api::names::label;
+use lws_api::leaderworkerset::LeaderWorkerSetSpec;
+use lws_api::names::{ds_label, label};
 use lws_api::packed::Packed;
 
-use super::Meta;
+use super::{Ds, Lws, Meta};
 use crate::model::identity::parse_ordinal;
 
 /// A PersistentVolumeClaim that is labeled with the name of a LeaderWorkerSet.
@@ -30,11 +31,16 @@ impl VolumeClaim {
         }
     }
 
+    /// Returns whether the claim is labeled like those of the leader StatefulSet.
+    pub(crate) fn is_for_leader(&self) -> bool {
+        self.meta.label(label::WORKER_INDEX) == "0"
+    }
+
     /// Returns the name of the claim's template and the index of its group. Returns `None` unless
     /// the claim is named and labeled like those of a leader or worker StatefulSet.
     pub fn origin(&self) -> Option<(&str, u32)> {
         let (stateful_set, ordinal) = parse_ordinal(&self.meta.key.name)?;
-        let (prefix, group) = if self.meta.label(label::WORKER_INDEX) == "0" {
+        let (prefix, group) = if self.is_for_leader() {
             (stateful_set, ordinal)
         } else {
             parse_ordinal(stateful_set)
@@ -50,5 +56,36 @@ impl VolumeClaim {
 impl From<PartialObjectMeta<PersistentVolumeClaim>> for VolumeClaim {
     fn from(claim: PartialObjectMeta<PersistentVolumeClaim>) -> Self {
         Self::new(&claim.metadata)
+    }
+}
+
+/// Which fields of `persistentVolumeClaimRetentionPolicy` are set to `Delete`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct RetentionPolicy {
+    pub when_deleted: bool,
+    pub when_scaled: bool,
+}
+
+impl RetentionPolicy {
+    /// Returns the policy of a LeaderWorkerSet or of the template of a role.
+    pub(crate) fn new(spec: &LeaderWorkerSetSpec) -> Self {
+        let policy = &spec
+            .leader_worker_template
+            .persistent_volume_claim_retention_policy;
+        policy.as_ref().map_or_else(Self::default, |policy| Self {
+            when_deleted: policy.when_deleted.as_deref() == Some("Delete"),
+            when_scaled: policy.when_scaled.as_deref() == Some("Delete"),
+        })
+    }
+
+    /// Returns the current policy of a role, or `None` if the role was removed.
+    pub(crate) fn for_role(ds: &Ds, name: &str) -> Option<Self> {
+        let role = ds.spec.roles.iter().find(|role| role.name == name)?;
+        role.spec.as_ref().map(Self::new)
+    }
+
+    /// Returns the current policy of the role that `child` runs, or `None` if the role was removed.
+    pub(crate) fn for_child(ds: &Ds, child: &Lws) -> Option<Self> {
+        Self::for_role(ds, child.meta.label(ds_label::ROLE))
     }
 }

@@ -13,7 +13,7 @@ use super::{
     set_spec_field, string_map, to_json,
 };
 use crate::model::json::list_at_mut;
-use crate::model::{Kind, Lws, Pod, PodGroupRef, state};
+use crate::model::{Kind, Lws, Pod, PodGroupRef, RetentionPolicy, state};
 
 /// The domain of the annotations that ask Reloader to restart a workload.
 const RELOADER_DOMAIN: &str = "reloader.stakater.com/";
@@ -74,25 +74,16 @@ pub fn worker_sts(group: &WorkerSts<'_>) -> Value {
         &group.spec.leader_worker_template,
         &lws.key().namespace,
     );
-    // The StatefulSet can outlive its set, and create claims that nothing would delete. The leader
-    // StatefulSet gets no such annotation, because upstream could not update it after a switch back.
+    // The StatefulSet can outlive its set, and create claims that nothing would delete.
     // Test: `only_claims_that_go_with_their_set_are_annotated`.
-    if [group.spec, &lws.spec].into_iter().all(deletes_claims) {
+    if RetentionPolicy::new(group.spec).when_deleted && RetentionPolicy::new(&lws.spec).when_deleted
+    {
         let (key, value) = state::encode_deleted_unless_adopted();
         for claim in list_at_mut(&mut sts, "/spec/volumeClaimTemplates") {
             json_patch::merge(claim, &json!({"metadata": {"annotations": {key: value}}}));
         }
     }
     sts
-}
-
-fn deletes_claims(spec: &LeaderWorkerSetSpec) -> bool {
-    let policy = &spec
-        .leader_worker_template
-        .persistent_volume_claim_retention_policy;
-    policy
-        .as_ref()
-        .is_some_and(|it| it.when_deleted.as_deref() == Some("Delete"))
 }
 
 fn template(group: &WorkerSts<'_>, labels: StringMap) -> Value {

@@ -243,8 +243,9 @@ impl Runtime {
     }
 
     /// On a standby, discards old records of [deleted pods](crate::cache::Tombstone). On the active
-    /// manager, the reconciles remove them.
+    /// manager, the reconciles remove them. Both discard their records of deleted sets.
     pub fn expire_tombstones(&mut self, now: Duration) {
+        self.cache_mut().expire_new_claims(now);
         if !self.is_leading {
             self.cache_mut().expire_tombstones(now);
         }

@@ -16,8 +16,8 @@ use lws_api::names::{annotation, ds_label};
 
 use super::children::{DsChild, DsChildren};
 use crate::cache::Cache;
-use crate::controllers::claim_retention::{self, RetentionPolicy, is_deleted_with};
-use crate::model::{Ds, Kind, VolumeClaim, state};
+use crate::controllers::claim_retention::{self, is_deleted_with};
+use crate::model::{Ds, Kind, RetentionPolicy, VolumeClaim, state};
 use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::{Intent, OnError, Purpose, Reason, Step};
 

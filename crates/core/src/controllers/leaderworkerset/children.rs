@@ -10,9 +10,8 @@ use super::leader_workload::LeaderWorkload;
 use super::leader_workload::verdict::{Workaround, WorkloadChange, WorkloadVerdict};
 use super::steps::{LEFTOVER_REQUEUE_DELAY, report_blocked};
 use super::template::revisions::RevisionObject;
-use crate::controllers::claim_retention::RetentionPolicy;
 use crate::controllers::removal::Removal;
-use crate::model::{Kind, Lws, Target};
+use crate::model::{Kind, Lws, RetentionPolicy, Target};
 use crate::plan::events::Event;
 use crate::plan::ownership::{Ownership, check_owner, classify, controller};
 use crate::plan::{

@@ -1,15 +1,15 @@
-//! Deletes the claims that a worker StatefulSet has created after its set was deleted.
+//! Deletes the claims that a set with `whenDeleted: Delete` had not adopted when it was deleted.
 //!
-//! Under `whenDeleted: Delete`, the garbage collector deletes the claims together with the set. A
-//! worker StatefulSet stays until its leader has stopped, and meanwhile creates the claims of its
-//! pending pods again. No set can adopt those, so they keep the annotation `delete-unless-adopted`
-//! of their claim template.
-// Test: `deletion_of_a_set_with_pending_workers_leaves_no_claim`.
+//! The garbage collector deletes only the adopted claims together with the set. The StatefulSets
+//! can still create others: a worker StatefulSet stays until its leader has stopped, and meanwhile
+//! creates the claims of its pending pods again.
+// Tests: `deletion_of_a_set_with_pending_workers_leaves_no_claim`,
+// `deletion_of_a_set_that_is_being_created_leaves_no_claim`.
 
 use std::sync::Arc;
 
 use crate::cache::Cache;
-use crate::model::{Kind, ObjectKey, Target, VolumeClaim, state};
+use crate::model::{Kind, ObjectKey, Target, VolumeClaim};
 use crate::plan::events::Reference;
 use crate::plan::{Intent, OnError, Plan, Reason, Requirement, Step};
 
@@ -29,11 +29,9 @@ impl LeftoverClaims {
         {
             return None;
         }
-        let claims = cache.claims_of(set).filter(|claim| {
-            state::is_deleted_unless_adopted(&claim.meta)
-                && claim.origin().is_some()
-                && claim.meta.is_adoptable()
-        });
+        let claims = cache
+            .claims_of(set)
+            .filter(|claim| cache.is_deleted_unless_adopted(claim));
         let claims = Vec::from_iter(claims.cloned());
         let set = set.clone();
         (!claims.is_empty()).then_some(Self { set, claims })

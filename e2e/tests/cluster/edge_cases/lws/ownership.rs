@@ -166,6 +166,29 @@ async fn deletion_of_a_set_with_pending_workers_leaves_no_claim() -> Result<()> 
 }
 
 #[tokio::test]
+async fn deletion_of_a_set_that_is_being_created_leaves_no_claim() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.wait_for_garbage_collector().await?;
+        let claim = json!({"metadata": {"name": "data"}, "spec": {
+            "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}},
+        }});
+        let lws = LwsBuilder::new("demo", 100, 1).group(json!({
+            "volumeClaimTemplates": [claim],
+            "persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Delete"},
+        }));
+        ctx.create(lws).await?;
+        wait_for("the first claim exists", async || {
+            Ok(!list(ctx, "pvc").await?.is_empty())
+        })
+        .await?;
+        ctx.delete(Kind::Lws, "demo").await?;
+        ctx.wait_for_deletion("demo").await?;
+        owned_claims(ctx, 0).await.map(drop)
+    })
+    .await
+}
+
+#[tokio::test]
 async fn foreground_deletion_right_after_a_change_to_retain_keeps_the_claims() -> Result<()> {
     on_shared_cluster(async |ctx| {
         // Setting `nodeName` bypasses the scheduler, which would wait for the claims to be bound.

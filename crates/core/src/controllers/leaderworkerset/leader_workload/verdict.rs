@@ -5,14 +5,13 @@ use serde_json::Value;
 
 use super::mutated_write::{self, RolloutFields};
 use super::{Applied, LeaderWorkload, TemplateHashes, WorkloadOwnership};
-use crate::controllers::claim_retention::RetentionPolicy;
 use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::controllers::leaderworkerset::events;
 use crate::controllers::leaderworkerset::template::stored_template::{
     TemplateWrite, hash, stored_hash, template_of,
 };
 use crate::model::Timers;
-use crate::model::{Pod, ReplicaSet, StatefulSet};
+use crate::model::{Pod, ReplicaSet, RetentionPolicy, StatefulSet};
 use crate::plan::events::Event;
 
 /// The desired leader StatefulSet or Deployment, and the writes needed to reach it.

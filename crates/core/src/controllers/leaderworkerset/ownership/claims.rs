@@ -18,10 +18,10 @@ use lws_api::names::{annotation, ds_label, label};
 use lws_api::template::ClaimTemplate;
 use serde_json::{Value, json};
 
-use crate::controllers::claim_retention::{self, RetentionPolicy, group_of};
+use crate::controllers::claim_retention::{self, group_of};
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::leaderworkerset::snapshot::retention::Retention;
-use crate::model::{Kind, Lws, StatefulSet, VolumeClaim, state};
+use crate::model::{Kind, Lws, RetentionPolicy, StatefulSet, VolumeClaim, state};
 use crate::plan::events::{Action, Event};
 use crate::plan::ownership::{check_owner, controller_reference, group_name};
 use crate::plan::{Intent, OnError, Reason, Step};

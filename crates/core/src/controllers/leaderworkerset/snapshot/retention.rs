@@ -2,11 +2,8 @@
 
 use std::sync::Arc;
 
-use lws_api::names::ds_label;
-
 use crate::cache::Cache;
-use crate::controllers::claim_retention::RetentionPolicy;
-use crate::model::{Ds, Kind, Lws, Meta};
+use crate::model::{Ds, Kind, Lws, Meta, RetentionPolicy};
 
 /// The retention policy in effect for a LeaderWorkerSet.
 #[derive(Clone, Debug, PartialEq)]
@@ -37,7 +34,7 @@ impl Retention {
             return None;
         }
         Some(Self {
-            policy: RetentionPolicy::for_role(ds, lws.meta.label(ds_label::ROLE)).unwrap_or(policy),
+            policy: RetentionPolicy::for_child(ds, lws).unwrap_or(policy),
             parent: Some(ds.clone()),
         })
     }
