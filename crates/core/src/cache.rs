@@ -563,6 +563,11 @@ impl Cache {
             }
             self.index_domain_lws(&delta, &mut triggers);
             self.trigger_for_lws(&delta, &mut triggers);
+            if let Some(lws) = &delta.new
+                && delta.changes(|lws| &lws.status.failing_revisions)
+            {
+                self.trigger_failing_peers(lws, &mut triggers);
+            }
             self.trigger_for_reclaims(&delta, &mut triggers);
         }
         triggers
@@ -714,7 +719,7 @@ impl Cache {
             self.trigger_for_budget(&delta, &mut triggers);
             self.trigger_for_pod(&delta, &mut triggers, &mut waiting);
             self.trigger_for_placement(&delta, &mut triggers);
-            triggers.add_for_blocked_pod(&delta);
+            self.trigger_for_blocked_pod(&delta, &mut triggers);
             triggers.add_for_terminating_pod(&delta);
         }
         self.trigger_waiting(waiting, &mut triggers);

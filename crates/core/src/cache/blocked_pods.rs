@@ -24,6 +24,34 @@ impl Cache {
             .cloned()
             .collect()
     }
+
+    /// Enqueues the pod's LeaderWorkerSet if the pod became blocked or unblocked, or is blocked for
+    /// a new reason.
+    pub(super) fn trigger_for_blocked_pod(&self, delta: &Delta<Pod>, triggers: &mut Triggers) {
+        let [old, new] = [&delta.old, &delta.new].map(|pod| {
+            let blocked = pod.as_deref().filter(|pod| pod.is_blocked());
+            blocked.and_then(Cause::of)
+        });
+        if old == new {
+            return;
+        }
+        for set in delta.versions().filter_map(|pod| pod.meta.lws_key()) {
+            if let Some(lws) = self.lws(&set) {
+                self.trigger_failing_peers(lws, triggers);
+            }
+            triggers.lws.insert(set);
+        }
+    }
+
+    /// If `lws` is failing, enqueues the failing sets of its DisaggregatedSet, which may then get
+    /// another try.
+    pub(super) fn trigger_failing_peers(&self, lws: &Lws, triggers: &mut Triggers) {
+        let is_failing = |set: &&Lws| set.role_failing_since().is_some();
+        if is_failing(&lws) {
+            let failing = self.peers_of(lws).filter(is_failing);
+            triggers.lws.extend(failing.map(|it| it.key().clone()));
+        }
+    }
 }
 
 /// Keeps the kubelet's first message about a container that cannot start, as long as the cause
@@ -38,20 +66,5 @@ pub(super) fn keep_first_wording(delta: &mut Delta<Pod>) {
         Arc::make_mut(new)
             .blocked_container
             .clone_from(&old.blocked_container);
-    }
-}
-
-impl Triggers {
-    /// Enqueues the pod's LeaderWorkerSet if the pod became blocked or unblocked, or is blocked for
-    /// a new reason.
-    pub(super) fn add_for_blocked_pod(&mut self, delta: &Delta<Pod>) {
-        let [old, new] = [&delta.old, &delta.new].map(|pod| {
-            let blocked = pod.as_deref().filter(|pod| pod.is_blocked());
-            blocked.and_then(Cause::of)
-        });
-        if old != new {
-            let sets = delta.versions().filter_map(|pod| pod.meta.lws_key());
-            self.lws.extend(sets);
-        }
     }
 }

@@ -280,6 +280,12 @@ impl Pod {
         fault.is_some_and(|it| self.is_leader() || !matches!(it, ContainerFault::Crash(_)))
     }
 
+    /// Returns whether a container cannot be pulled or created, as opposed to crashing.
+    pub fn lacks_container(&self) -> bool {
+        let fault = self.blocked_container.as_ref().map(|it| &it.fault);
+        fault.is_some_and(|it| !matches!(it, ContainerFault::Crash(_)))
+    }
+
     /// Returns whether the pod is `Running` and `Ready`.
     pub fn is_running_and_ready(&self) -> bool {
         self.phase == Phase::Running && self.ready

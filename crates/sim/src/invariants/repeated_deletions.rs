@@ -92,7 +92,7 @@ impl History {
             }
         } else if starts_deletion(commit) {
             let mut times = self.predecessors.remove(uid(pod)).unwrap_or_default();
-            if !is_pending_index(store, commit) {
+            if !is_pending_index(store, commit) && !completes_deletion(commit, &times) {
                 times.push(commit.at);
                 check_backoff(store, commit, &times)?;
             }
@@ -101,6 +101,17 @@ impl History {
         }
         Ok(())
     }
+}
+
+/// Returns whether a ReplicaSet that is scaled down deletes the gated leader that it has created
+/// within the last second. If lws reclaims a group and restores the old template at the same time,
+/// that is one deletion.
+fn completes_deletion(commit: &Commit, times: &[Timestamp]) -> bool {
+    commit.by == "replicaset-controller"
+        && commit.object.pointer("/spec/schedulingGates/0").is_some()
+        && times
+            .last()
+            .is_some_and(|last| commit.at.duration_since(*last).as_secs() == 0)
 }
 
 /// Returns whether the deleted leader is that of a returning index without any node. Its deletion

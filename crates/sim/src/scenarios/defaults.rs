@@ -292,6 +292,13 @@ fn groups_that_serve_nothing() -> Vec<Scenario> {
                 })
             },
         ),
+        scenario("old_image_returns_while_the_fix_lacks_its_image", |seed| {
+            neither_image_can_be_pulled("v1", seed)
+        }),
+        scenario(
+            "new_image_appears_while_the_old_one_stays_missing",
+            |seed| neither_image_can_be_pulled("v2", seed),
+        ),
         scenario("old_revision_is_tried_again_if_the_fix_fails_too", |seed| {
             let mut experiment = fails_at_every_start(seed, ImageFault::Crashes);
             experiment.events[2].1 = Rollout(if seed % 8 < 4 { MISTYPED } else { CRASHING });
@@ -370,6 +377,35 @@ fn old_revision_fails_after(seconds: u64, seed: u64) -> Case {
     }
     // The old group first fails two starts, of half a load each.
     serves_after_at_most(LOAD_SECONDS + seconds_to_take_over(&experiment), experiment)
+}
+
+/// The old and the new image are both missing, until `returning` can be pulled. The
+/// user applies the new template after the old group has failed, or for some seeds before.
+fn neither_image_can_be_pulled(returning: &'static str, seed: u64) -> Case {
+    let replicas: &[i64] = if seed % 4 < 2 { &[1] } else { &[1, 1] };
+    let missing = |image| (0, Image(image, Some(ImageFault::Unpullable)));
+    let (first, second) = match seed % 16 {
+        0..8 => (CrashOn(0), Rollout("v2")),
+        _ => (Rollout("v2"), CrashOn(0)),
+    };
+    let outage = 100 + 97 * seed;
+    let end = (outage, Image(returning, None));
+    let events = [
+        missing("v1"),
+        missing("v2"),
+        (10, first),
+        (100, second),
+        end,
+    ];
+    let mut experiment = recommended(plain(seed, replicas, 0, &events));
+    experiment.has_quota = seed % 8 >= 4;
+    experiment.with_policies().check(move |world: &World| {
+        let down = Outcome::of(world, &experiment).down_seconds;
+        // The other revision's last try can last the outage before it, plus a scheduling deadline.
+        let last_try = 100 + outage + experiment.scheduling_deadline().unwrap();
+        let limit = 100 + outage + last_try + seconds_to_take_over(&experiment);
+        at_most("seconds down", down, limit)
+    })
 }
 
 fn serves_after_at_most(seconds: u64, experiment: Experiment) -> Case {

@@ -242,7 +242,6 @@ fn desired_status(
     update.status.failing_revisions = snapshot.starts.failing_revisions(
         lws,
         &status_input.revision_key,
-        snapshot.applied_at(&status_input.revision_key),
         &update.status.recent_failures,
         timers,
     );

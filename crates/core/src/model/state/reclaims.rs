@@ -26,7 +26,7 @@ const RECLAIM_TIMEOUT: Duration = Duration::from_secs(600);
 const MAX_GATED_TIME: Duration = Duration::from_secs(3600);
 /// The longest backoff before lws deletes another group to free its capacity, unless
 /// `schedulingDeadlineSeconds` is longer.
-const MAX_BACKOFF: Duration = Duration::from_secs(3600);
+pub const MAX_BACKOFF: Duration = Duration::from_secs(3600);
 /// How long new leaders get a node affinity that avoids the topology domains which lacked capacity
 /// for a whole group. If an admission policy rejects that affinity, lws also stops retrying it
 /// after this time.

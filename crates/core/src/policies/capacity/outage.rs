@@ -1,14 +1,16 @@
 //! Decides whether the model is down, and which revision must then release its capacity.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use jiff::Timestamp;
-use lws_api::names::ds_label;
+use lws_api::names::{ds_label, label};
 
 use crate::cache::Cache;
 use crate::model::recovery::ROLLOUT_TOLERANCE;
 use crate::model::serving::revision_serves;
-use crate::model::{Lws, Timers};
+use crate::model::state::reclaims;
+use crate::model::{Lws, Pod, Timers};
 
 /// A revision that has been available, but is failing while no copy of the model serves.
 ///
@@ -36,6 +38,45 @@ impl FailedRevision {
     pub fn must_release_capacity(self, timers: &Timers) -> bool {
         timers.has_expired(self.since, ROLLOUT_TOLERANCE)
     }
+}
+
+/// Returns until when an old revision keeps the nodes on which its containers cannot be pulled or
+/// created, although a failing new revision waits for them. Returns `None` unless there is such a
+/// revision, and no copy of the model serves.
+///
+/// A revision is old if it has been available. In a DisaggregatedSet, only the other revisions in
+/// the slice of `lws` count.
+pub(crate) fn old_revision_keeps_nodes_until(lws: &Lws, cache: &Cache) -> Option<Timestamp> {
+    let (slice, revision) = copy_of(lws);
+    let sets = cache.peers_of(lws).filter(|it| {
+        let (its_slice, its_revision) = copy_of(it);
+        it.key() == lws.key() || (its_slice == slice && its_revision != revision)
+    });
+    let ends = sets.flat_map(|set| {
+        let pods = cache.blocked_pods(set).into_iter();
+        pods.filter_map(move |pod| end_of_try(set, &pod))
+    });
+    ends.min().filter(|_| is_down(lws, cache))
+}
+
+/// Returns when `pod` has waited long enough for its container, if it belongs to a failing old
+/// revision.
+///
+/// The wait is `schedulingDeadlineSeconds` plus the length of the outage when the pod got its node.
+/// It thus doubles with each try, as the backoff between reclaims does, because other workloads can
+/// take the nodes whenever the revisions change places.
+fn end_of_try(set: &Lws, pod: &Pod) -> Option<Timestamp> {
+    let key = pod.meta.label(label::REVISION);
+    if !pod.lacks_container() || !set.was_ever_available(key) {
+        return None;
+    }
+    let (bound_at, failing_since) = (pod.bound_at()?, set.failing_since(key)?);
+    // In a LeaderWorkerSet, each try resets the time of the failure.
+    let changed = set.status.record.availability_time.as_ref();
+    let down_since = changed.map_or(failing_since, |time| time.0.min(failing_since));
+    let outage = Duration::try_from(bound_at.duration_since(down_since)).unwrap_or_default();
+    let wait = reclaims::deadline(set)?.saturating_add(outage.min(reclaims::MAX_BACKOFF));
+    bound_at.checked_add(wait).ok()
 }
 
 /// Returns whether no copy of the model serves. A group with a Ready leader may still serve.

@@ -12,7 +12,7 @@ use lws_api::names::label;
 use super::stable::{is_stalled, required_roles, took_nodes_of_old_role};
 use super::{Lack, Pool, Shortage, UnscheduledRole};
 use crate::cache::Cache;
-use crate::model::{ContainerFault, Group, Lws, Pod};
+use crate::model::{Group, Lws, Pod};
 
 /// Returns whether an unready group cannot serve, as opposed to still loading its model.
 // Test: `only_a_group_that_cannot_start_or_was_never_available_cannot_serve`.
@@ -45,8 +45,7 @@ impl NotServingReason {
     /// Returns the first reason why `group` cannot serve, or `None` if it may serve soon.
     fn of(group: &Group, lws: &Lws, cache: &Cache) -> Option<Self> {
         let revision = group.leader.meta.label(label::REVISION);
-        let mut blocked = group.pods().filter_map(|it| it.blocked_container.as_ref());
-        if blocked.any(|container| !matches!(container.fault, ContainerFault::Crash(_))) {
+        if group.pods().any(Pod::lacks_container) {
             Some(Self::ContainerCannotStart)
         } else if lws.was_ever_available(revision) {
             None

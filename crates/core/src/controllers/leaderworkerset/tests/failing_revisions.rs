@@ -99,7 +99,6 @@ fn is_new_failing(snapshot: &LwsSnapshot, second: i64) -> bool {
     let failing = snapshot.starts.failing_revisions(
         &snapshot.lws,
         "new",
-        snapshot.applied_at("new"),
         &snapshot.failures,
         &Timers::new(at(second)),
     );
@@ -201,6 +200,35 @@ fn revision_stays_failing_until_a_group_gets_further() {
     ] {
         let snapshot = observed(set(json!([entry("new", reason, 10)])), groups);
         assert_eq!(is_new_failing(&snapshot, 30), expected, "{reason} {groups}");
+    }
+}
+
+#[test]
+fn new_revision_that_could_not_start_is_tried_again_after_an_old_one_that_cannot() {
+    // The old group got its node 100 s into the outage, and the scheduling deadline is 300 s.
+    for (reason, groups, second, expected) in [
+        ("ImagePullError", "old:unpullable@100", 499, true),
+        ("ImagePullError", "old:unpullable@100", 500, false),
+        (
+            "ContainerError",
+            "old:unpullable@100 new:unschedulable",
+            500,
+            false,
+        ),
+        ("CrashLoop", "old:unpullable@100", 500, true),
+        ("ImagePullError", "old:loading@100", 500, true),
+        ("ImagePullError", "old:crashing@100", 500, true),
+        ("ImagePullError", "old:unpullable@100 old:ready", 500, true),
+        (
+            "ImagePullError",
+            "old:unpullable@100 new:unpullable",
+            500,
+            true,
+        ),
+    ] {
+        let failing = json!([entry("new", reason, 10), entry("old", "ImagePullError", 0)]);
+        let is_failing = is_new_failing(&observed(set(failing), groups), second);
+        assert_eq!(is_failing, expected, "{reason} {groups} {second}");
     }
 }
 
