@@ -1,12 +1,13 @@
 //! Remembers the PersistentVolumeClaims (claims) that were created for leaders under
 //! `whenDeleted: Delete`, until their set adopts them.
 //!
-//! A StatefulSet creates its claims without an owner, and finishes a batch of pods even after it was
-//! deleted. The claims of workers are recognized by an annotation of their claim template. The
-//! leader StatefulSet cannot have one, because its claim templates are immutable, and upstream could
-//! not update it after a switch back.
+//! A StatefulSet creates its claims without an owner, and finishes a batch of pods even after it
+//! was deleted. The claims of workers are recognized by an annotation of their claim template. The
+//! leader StatefulSet cannot have one, because its claim templates are immutable, and upstream
+//! could not update it after a switch back.
 //!
-//! A manager that did not see a claim being created cannot tell it from a retained one, and keeps it.
+//! A manager that did not see a claim being created cannot tell it from a retained one, and so
+//! keeps it.
 // Test: `deletion_of_a_set_that_is_being_created_leaves_no_claim`.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -46,8 +47,9 @@ impl Cache {
             })
     }
 
-    /// Starts to track the claims of `lws`, or forgets them if they are to outlive it. Tracking does
-    /// not start once the set or its DisaggregatedSet is deleted, whose last policy has decided.
+    /// Starts to track the claims of `lws`, or forgets them if they are to outlive it. Once the set
+    /// or its DisaggregatedSet is deleted, tracking does not start again, because the last policy
+    /// may have been `Retain`.
     pub(super) fn track_claim_policy(&mut self, lws: &Lws) {
         let own = RetentionPolicy::new(&lws.spec);
         let parent = self.controlling_ds(lws);
