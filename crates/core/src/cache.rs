@@ -556,7 +556,7 @@ impl Cache {
             self.track_lws_failures(&delta, &mut triggers);
             self.forget_evictions(&delta);
             if let Some(lws) = &delta.new {
-                self.track_claim_policy(lws);
+                self.track_claim_policy(lws, delta.old.is_none());
             }
             if let Some(lws) = delta.deletion() {
                 self.observed_failures.remove(&lws.meta.uid);

@@ -49,8 +49,8 @@ impl Cache {
 
     /// Starts to track the claims of `lws`, or forgets them if they are to outlive it. Once the set
     /// or its DisaggregatedSet is deleted, tracking does not start again, because the last policy
-    /// may have been `Retain`.
-    pub(super) fn track_claim_policy(&mut self, lws: &Lws) {
+    /// may have been `Retain`. A child that `is_added` after its parent's deletion has that policy.
+    pub(super) fn track_claim_policy(&mut self, lws: &Lws, is_added: bool) {
         let own = RetentionPolicy::new(&lws.spec);
         let parent = self.controlling_ds(lws);
         let of_role = parent.and_then(|ds| RetentionPolicy::for_child(ds, lws));
@@ -61,7 +61,7 @@ impl Cache {
             .is_some();
         if !is_deleted || lws.meta.orphans_dependents() {
             self.new_claims.remove(lws.key());
-        } else if !lws.meta.is_terminating() && is_child == parent.is_some() {
+        } else if !lws.meta.is_terminating() && (is_added || is_child == parent.is_some()) {
             let seen = self.new_claims.entry(lws.key().clone()).or_default();
             seen.ttl_start = None;
         }

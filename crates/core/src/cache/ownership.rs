@@ -33,7 +33,7 @@ impl Cache {
             .iter()
             .flat_map(|ds| self.children_of(ds));
         for lws in Vec::from_iter(children.cloned()) {
-            self.track_claim_policy(&lws);
+            self.track_claim_policy(&lws, false);
             if self.claims_of(lws.key()).next().is_some() {
                 triggers.lws.insert(lws.key().clone());
             }

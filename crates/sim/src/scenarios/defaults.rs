@@ -380,23 +380,23 @@ fn old_revision_fails_after(seconds: u64, seed: u64) -> Case {
 }
 
 /// The old and the new image are both missing, until `returning` can be pulled. The
-/// user applies the new template after the old group has failed, or for some seeds before.
+/// user applies the new template after the old group has failed, or for some seeds before. Of
+/// two roles, one crashes or both do.
 fn neither_image_can_be_pulled(returning: &'static str, seed: u64) -> Case {
     let replicas: &[i64] = if seed % 4 < 2 { &[1] } else { &[1, 1] };
     let missing = |image| (0, Image(image, Some(ImageFault::Unpullable)));
-    let (first, second) = match seed % 16 {
-        0..8 => (CrashOn(0), Rollout("v2")),
-        _ => (Rollout("v2"), CrashOn(0)),
+    let mut crashes = vec![(100, CrashOn(0))];
+    if replicas.len() > 1 && seed % 3 == 0 {
+        crashes.push((1, Crash(0, 0)));
+    }
+    let changes = match seed % 16 {
+        0..8 => [crashes, vec![(100, Rollout("v2"))]],
+        _ => [vec![(10, Rollout("v2"))], crashes],
     };
     let outage = 100 + 97 * seed;
-    let end = (outage, Image(returning, None));
-    let events = [
-        missing("v1"),
-        missing("v2"),
-        (10, first),
-        (100, second),
-        end,
-    ];
+    let mut events = vec![missing("v1"), missing("v2")];
+    events.extend(changes.concat());
+    events.push((outage, Image(returning, None)));
     let mut experiment = recommended(plain(seed, replicas, 0, &events));
     experiment.has_quota = seed % 8 >= 4;
     experiment.with_policies().check(move |world: &World| {

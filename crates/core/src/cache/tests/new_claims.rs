@@ -79,6 +79,7 @@ fn only_a_claim_that_was_created_for_a_leader_goes_with_its_set() {
         ("set expiry claim pod set-gone", true),
         ("set claim pod set-gone pod-stops expiry", true),
         ("parent child parent-gone set-gone claim pod", true),
+        ("parent parent-gone child claim pod set-gone", true),
         // The claim can be a restored or retained one.
         ("set set-gone claim", false),
         ("set pod set-gone pod-stops later-claim", false),

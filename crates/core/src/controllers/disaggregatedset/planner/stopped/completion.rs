@@ -74,12 +74,17 @@ impl<'a> Completion<'a> {
     }
 
     /// Checks whether every old role that still has replicas has a ready group. Otherwise, adding
-    /// the missing roles would not make the revision serve.
-    // Test: `old_revision_gets_back_the_role_that_the_rollout_has_retired`.
+    /// the missing roles would not make the revision serve. A revision that has given up all its
+    /// roles returns only if the new one has failed.
+    // Tests: `old_revision_gets_back_the_role_that_the_rollout_has_retired`,
+    // `old_image_returns_while_the_fix_lacks_its_image`.
     fn other_roles_are_ready(&self) -> bool {
         let required = self.slice.required_roles(self.old);
-        self.old
-            .serves_with(required.filter(|role| !self.adds(*role)))
+        let mut others = required.filter(|role| !self.adds(*role)).peekable();
+        match others.peek() {
+            Some(_) => self.old.serves_with(others),
+            None => self.slice.awaits_target && !self.empty_roles.is_empty(),
+        }
     }
 
     /// Checks whether `maxSurge` allows one more old group of each missing role, after the new
