@@ -386,7 +386,7 @@ fn neither_image_can_be_pulled(returning: &'static str, seed: u64) -> Case {
     let replicas: &[i64] = if seed % 4 < 2 { &[1] } else { &[1, 1] };
     let missing = |image| (0, Image(image, Some(ImageFault::Unpullable)));
     let mut crashes = vec![(100, CrashOn(0))];
-    if replicas.len() > 1 && seed % 3 == 0 {
+    if replicas.len() > 1 && seed.is_multiple_of(3) {
         crashes.push((1, Crash(0, 0)));
     }
     let changes = match seed % 16 {
