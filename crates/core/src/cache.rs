@@ -563,11 +563,6 @@ impl Cache {
             }
             self.index_domain_lws(&delta, &mut triggers);
             self.trigger_for_lws(&delta, &mut triggers);
-            if let Some(lws) = &delta.new
-                && delta.changes(|lws| &lws.status.failing_revisions)
-            {
-                self.trigger_failing_peers(lws, &mut triggers);
-            }
             self.trigger_for_reclaims(&delta, &mut triggers);
         }
         triggers

@@ -19,7 +19,7 @@ use super::change::Delta;
 use super::{Cache, TOMBSTONE_TTL, Triggers};
 use crate::model::{Kind, Lws, Pod, RetentionPolicy, Uid, VolumeClaim, state};
 
-/// What the cache has seen of a LeaderWorkerSet with `whenDeleted: Delete`.
+/// The unadopted claims of the leaders of one LeaderWorkerSet with `whenDeleted: Delete`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct NewClaims {
     /// The claims that have had no owner since their creation.
@@ -36,9 +36,12 @@ impl Cache {
     /// adopted it yet.
     pub(crate) fn is_deleted_unless_adopted(&self, claim: &VolumeClaim) -> bool {
         let meta = &claim.meta;
-        let Some((_, group)) = claim.origin().filter(|_| meta.is_adoptable()) else {
+        let Some((_, group)) = claim.origin() else {
             return false;
         };
+        if !meta.is_adoptable() {
+            return false;
+        }
         let seen = meta.lws_key().and_then(|set| self.new_claims.get(&set));
         state::is_deleted_unless_adopted(meta)
             || seen.is_some_and(|seen| {
@@ -59,9 +62,10 @@ impl Cache {
             .meta
             .controller_of_kind(Kind::DisaggregatedSet)
             .is_some();
+        let has_lost_parent = is_child && parent.is_none() && !is_added;
         if !is_deleted || lws.meta.orphans_dependents() {
             self.new_claims.remove(lws.key());
-        } else if !lws.meta.is_terminating() && (is_added || is_child == parent.is_some()) {
+        } else if !lws.meta.is_terminating() && !has_lost_parent {
             let seen = self.new_claims.entry(lws.key().clone()).or_default();
             seen.ttl_start = None;
         }
@@ -84,16 +88,14 @@ impl Cache {
         }
     }
 
-    /// Records until when claims can have been created for a leader. The StatefulSet creates them
-    /// before the pod, and again if they are deleted while the pod is pending.
+    /// Records until when claims can have been created for a leader.
     pub(super) fn track_claim_user(&mut self, delta: &Delta<Pod>, triggers: &mut Triggers) {
         if let Some(pod) = &delta.new
             && pod.is_leader()
             && let Some(set) = pod.meta.lws_key()
             && let Some(seen) = self.new_claims.get_mut(&set)
             && let Some(group) = pod.meta.group_index()
-            && let pending_until = pod.meta.deletion_timestamp.filter(|_| pod.node.is_empty())
-            && let Some(until) = pending_until.or(pod.meta.creation_timestamp)
+            && let Some(until) = claims_created_until(pod)
         {
             seen.ttl_start = None;
             if seen.created_until.insert(group, until) != Some(until) && self.lws(&set).is_none() {
@@ -111,5 +113,15 @@ impl Cache {
                 || terminating.get(set).next().is_some()
                 || now.saturating_sub(*seen.ttl_start.get_or_insert(now)) <= TOMBSTONE_TTL
         });
+    }
+}
+
+/// Returns the last time at which the StatefulSet can have created a claim for `pod`. It creates
+/// the claims before the pod, and again if they are deleted while the pod has no node.
+fn claims_created_until(pod: &Pod) -> Option<Timestamp> {
+    if pod.node.is_empty() && pod.meta.is_terminating() {
+        pod.meta.deletion_timestamp
+    } else {
+        pod.meta.creation_timestamp
     }
 }

@@ -170,6 +170,11 @@ impl Cache {
         if delta.changes(|lws| lws.meta.generation) {
             triggers.lws_spec_changed.insert(lws_key.clone());
         }
+        if let Some(lws) = &delta.new
+            && delta.changes(|lws| &lws.status.failing_revisions)
+        {
+            self.trigger_failing_peers(lws, triggers);
+        }
         triggers.add_for_ds_child(delta);
         // Also enqueue the sets of the other roles whose leaders have a scheduling gate. Whether
         // those leaders may start depends on this role's size and status.

@@ -276,8 +276,7 @@ impl Pod {
     /// crashing. Crashes of a worker do not count, because a worker may crash just because its
     /// leader is still loading.
     pub fn cannot_start(&self) -> bool {
-        let fault = self.blocked_container.as_ref().map(|it| &it.fault);
-        fault.is_some_and(|it| self.is_leader() || !matches!(it, ContainerFault::Crash(_)))
+        self.lacks_container() || (self.is_leader() && self.blocked_container.is_some())
     }
 
     /// Returns whether a container cannot be pulled or created, as opposed to crashing.

@@ -59,7 +59,7 @@ impl From<PartialObjectMeta<PersistentVolumeClaim>> for VolumeClaim {
     }
 }
 
-/// Which fields of `persistentVolumeClaimRetentionPolicy` are set to `Delete`.
+/// A `persistentVolumeClaimRetentionPolicy`. A field is true if its value is `Delete`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RetentionPolicy {
     pub when_deleted: bool,

@@ -379,9 +379,9 @@ fn old_revision_fails_after(seconds: u64, seed: u64) -> Case {
     serves_after_at_most(LOAD_SECONDS + seconds_to_take_over(&experiment), experiment)
 }
 
-/// The old and the new image are both missing, until `returning` can be pulled. The
-/// user applies the new template after the old group has failed, or for some seeds before. Of
-/// two roles, one crashes or both do.
+/// The old and the new image are both missing, until `returning` can be pulled. The user applies
+/// the new template after the old group has failed, or for some seeds before. Of two roles, one
+/// crashes or both do.
 fn neither_image_can_be_pulled(returning: &'static str, seed: u64) -> Case {
     let replicas: &[i64] = if seed % 4 < 2 { &[1] } else { &[1, 1] };
     let missing = |image| (0, Image(image, Some(ImageFault::Unpullable)));

@@ -47,6 +47,9 @@ impl FailedRevision {
 /// A revision is old if it has been available. In a DisaggregatedSet, only the other revisions in
 /// the slice of `lws` count.
 pub(crate) fn old_revision_keeps_nodes_until(lws: &Lws, cache: &Cache) -> Option<Timestamp> {
+    if lws.status.failing_revisions.is_empty() {
+        return None;
+    }
     let (slice, revision) = copy_of(lws);
     let sets = cache.peers_of(lws).filter(|it| {
         let (its_slice, its_revision) = copy_of(it);
@@ -54,24 +57,25 @@ pub(crate) fn old_revision_keeps_nodes_until(lws: &Lws, cache: &Cache) -> Option
     });
     let ends = sets.flat_map(|set| {
         let pods = cache.blocked_pods(set).into_iter();
-        pods.filter_map(move |pod| end_of_try(set, &pod))
+        pods.filter_map(move |pod| end_of_turn(set, &pod))
     });
-    ends.min().filter(|_| is_down(lws, cache))
+    let end = ends.min()?;
+    is_down(lws, cache).then_some(end)
 }
 
 /// Returns when `pod` has waited long enough for its container, if it belongs to a failing old
 /// revision.
 ///
 /// The wait is `schedulingDeadlineSeconds` plus the length of the outage when the pod got its node.
-/// It thus doubles with each try, as the backoff between reclaims does, because other workloads can
+/// It thus doubles with each turn, as the backoff between reclaims does, because other workloads can
 /// take the nodes whenever the revisions change places.
-fn end_of_try(set: &Lws, pod: &Pod) -> Option<Timestamp> {
+fn end_of_turn(set: &Lws, pod: &Pod) -> Option<Timestamp> {
     let key = pod.meta.label(label::REVISION);
     if !pod.lacks_container() || !set.was_ever_available(key) {
         return None;
     }
     let (bound_at, failing_since) = (pod.bound_at()?, set.failing_since(key)?);
-    // In a LeaderWorkerSet, each try resets the time of the failure.
+    // In a LeaderWorkerSet, each turn resets the time of the failure.
     let changed = set.status.record.availability_time.as_ref();
     let down_since = changed.map_or(failing_since, |time| time.0.min(failing_since));
     let outage = Duration::try_from(bound_at.duration_since(down_since)).unwrap_or_default();
