@@ -72,7 +72,9 @@ pub(super) fn count(
                 Some(_) | None => None,
             });
         }
+        let mut children = revision.by_role.values();
         running.push(RunningRevision {
+            has_served: children.all(|it| it.was_ever_available || it.initial == Some(0)),
             is_target: *revision.revision == slice.revision,
             roles,
         });

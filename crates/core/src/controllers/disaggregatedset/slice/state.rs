@@ -109,6 +109,8 @@ pub struct ChildSummary {
     /// Whether this old role keeps its revision from ever serving: it has never had an available
     /// group, or it is failing while its successor is available.
     pub is_abandoned: bool,
+    /// Whether any group of the child has ever been available.
+    pub was_ever_available: bool,
     /// Whether a pod is terminating and is expected to exit soon.
     pub has_exiting_pod: bool,
     /// Whether a group has waited in a queue, such as Kueue's, for at least 60 seconds.
@@ -137,6 +139,7 @@ impl ChildSummary {
             is_terminating: child.is_terminating(),
             replicas: child.replicas().into(),
             initial: child.initial_replicas().map(Into::into),
+            was_ever_available: child.lws.was_role_ever_available(),
             ..Self::default()
         }
     }

@@ -75,15 +75,15 @@ impl<'a> Completion<'a> {
 
     /// Checks whether every old role that still has replicas has a ready group. Otherwise, adding
     /// the missing roles would not make the revision serve. A revision that has given up all its
-    /// roles returns only if the new one has failed.
+    /// roles returns only if it has served, and the new one is failing or past its deadline.
     // Tests: `old_revision_gets_back_the_role_that_the_rollout_has_retired`,
-    // `old_image_returns_while_the_fix_lacks_its_image`.
+    // `revision_without_groups_returns_only_if_it_has_served`.
     fn other_roles_are_ready(&self) -> bool {
         let required = self.slice.required_roles(self.old);
         let mut others = required.filter(|role| !self.adds(*role)).peekable();
         match others.peek() {
             Some(_) => self.old.serves_with(others),
-            None => self.slice.awaits_target && !self.empty_roles.is_empty(),
+            None => self.slice.awaits_target && self.old.has_served && !self.empty_roles.is_empty(),
         }
     }
 

@@ -33,6 +33,8 @@ pub struct RunningLimits {
 pub struct RunningRevision {
     /// Whether this is the revision of the current spec.
     pub is_target: bool,
+    /// Whether each role that the revision ran has been available.
+    pub has_served: bool,
     /// The groups of each role; `None` if the revision has no child for the role.
     pub roles: Vec<Option<ReplicaCounts>>,
 }

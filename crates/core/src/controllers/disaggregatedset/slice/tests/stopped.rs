@@ -369,6 +369,23 @@ fn old_revision_gets_back_the_role_that_the_rollout_has_retired() {
 }
 
 #[test]
+fn revision_without_groups_returns_only_if_it_has_served() {
+    for (stop, has_served, expected) in [
+        (SliceStop::AwaitingTarget, true, [1, 1, 1, 1]),
+        (SliceStop::AwaitingTarget, false, [0, 0, 1, 1]),
+        (SliceStop::Paused, true, [0, 0, 1, 1]),
+    ] {
+        let old = replicas([0, 0]).baseline([1, 1]);
+        let mut slice = stopped(surging([1, 1]).old(old).target(replicas([1, 1])), stop);
+        for child in &mut slice.children {
+            child.was_ever_available = has_served && child.replicas == 0;
+        }
+        let replicas = replicas_after_reconcile(&mut slice);
+        assert_eq!(replicas, expected, "{stop:?} {has_served}");
+    }
+}
+
+#[test]
 fn old_revision_gets_no_role_back_until_the_last_write_is_observed() {
     let mut model = surging([1, 1]).old(ready([1, 0])).target(ready([1, 1]));
     model.roles[0].target.committed = 0;
