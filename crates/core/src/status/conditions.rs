@@ -149,9 +149,9 @@ pub(crate) fn has_been_available(conditions: &[Condition]) -> bool {
 
 /// The reason of [`PODS_FAILING`] for a revision whose groups run, but do not become ready.
 pub(crate) const NOT_READY_IN_TIME: &str = "NotReadyInTime";
-/// The advice to the user if the old revision began to fail after the new template was applied.
-pub(crate) const RESTART_TO_REPLACE: &str = "The old revision began to fail after the new template \
-    was applied; if that template repairs it, run `kubectl lws rollout restart`";
+/// The advice to the user if a failing old revision keeps the capacity that the new one waits for.
+pub(crate) const RESTART_TO_REPLACE: &str = "The old revision is failing, and keeps its capacity; \
+    if the new template repairs it, run `kubectl lws rollout restart`";
 
 /// Returns an event if the set's rollout has just begun to wait until a group that is being evicted
 /// has been replaced. `stored` and `conditions` are the set's conditions before and after the

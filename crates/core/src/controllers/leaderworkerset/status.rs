@@ -80,7 +80,7 @@ pub fn plan_status(
     // Summarize the groups, then add the reasons why they do not match the spec.
     let mut counted = summarize(snapshot, status_input, response, timers);
     counted.causes = Causes::find(snapshot, key, timers);
-    counted.unschedulable = unschedulable::describe(snapshot, &counted.causes);
+    counted.unschedulable = unschedulable::describe(snapshot, key, &counted.causes);
     let mut summary = surge_evictions::summarize(counted, snapshot, status_input, timers);
     if status_input.awaits_surge_eviction() {
         summary.await_surge_eviction();

@@ -16,7 +16,8 @@ use crate::controllers::disaggregatedset::targets::RoleTarget;
 
 /// The event message for a rollout that waits for its new revision to recover.
 const AWAITS_RECOVERY: &str = "the new revision is failing, lacks capacity or is past its \
-                               progress deadline, so no group is replaced until it recovers";
+                               progress deadline, so no group is replaced until it recovers, or \
+                               you correct the template or undo the rollout";
 
 /// The next change of one child.
 enum StoppedChange<'a> {

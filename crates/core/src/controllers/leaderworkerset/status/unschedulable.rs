@@ -18,7 +18,11 @@ pub(super) const ROLLOUT_WITHOUT_QUOTA: &str =
 
 /// Returns the message of `GroupUnschedulable`, or `None` if no group is pending. It has three
 /// sentences: the groups and what they occupy, the remedy, and the scheduler's reason for one pod.
-pub(super) fn describe(snapshot: &LwsSnapshot, causes: &Causes) -> Option<String> {
+pub(super) fn describe(
+    snapshot: &LwsSnapshot,
+    revision_key: &str,
+    causes: &Causes,
+) -> Option<String> {
     let (lws, quoted) = (&*snapshot.lws, causes.scheduling.as_ref()?);
     let has_surge = RolloutLimits::from_spec(&lws.spec).is_ok_and(|limits| limits.max_surge > 0);
     // A surge group that was added for an eviction must not get the advice to change `maxSurge`,
@@ -53,6 +57,10 @@ pub(super) fn describe(snapshot: &LwsSnapshot, causes: &Causes) -> Option<String
     }
     let remedy = if is_surging && snapshot.non_serving_groups.selects_no_node {
         NO_NODE_REMEDY
+    } else if is_surging && lws.is_failing(revision_key) {
+        // More capacity would not help, and stopping an old group would cost serving.
+        // Test: `failing_revision_is_not_advised_to_replace_old_groups`.
+        "The new revision is failing, so correct its template or undo the rollout"
     } else if is_surging {
         surge_remedy(lws)
     } else if partially_scheduled.is_empty() {

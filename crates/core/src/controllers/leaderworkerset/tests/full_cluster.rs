@@ -8,7 +8,7 @@ use std::sync::Arc;
 use lws_api::names::annotation;
 use serde_json::{Value, json};
 
-use super::fixture::{Reconciled, limits_for, reconcile_at, running};
+use super::fixture::{Reconciled, key_of, limits_for, reconcile_at, running};
 use crate::cache::Cache;
 use crate::controllers::leaderworkerset::ordinal::groups::sts_state;
 use crate::controllers::leaderworkerset::snapshot::shortfall::Shortfall;
@@ -293,6 +293,24 @@ fn surge_group_without_capacity_is_reported_with_the_remedy() {
         );
         assert_eq!(message.split(". ").count(), 3, "{message}");
     }
+}
+
+#[test]
+fn failing_revision_is_not_advised_to_replace_old_groups() {
+    let mut cache = cluster("bbb uuu", &[]);
+    let set = demo().replicas(1).max_surge(1);
+    cache.put(set.clone());
+    cache.put(leader_sts("demo").replicas(2));
+    let mut snapshot = observe(&key("demo"), &cache).unwrap();
+    let revision = key_of(&snapshot.lws);
+    let failing = json!([{"revision": revision, "reason": "ImagePullError"}]);
+    snapshot.lws = set
+        .status(json!({"failingRevisions": failing}))
+        .build()
+        .into();
+    let conditions = reconcile_at(&snapshot, 0, |_| None).conditions();
+    let message = &find_true(&conditions, "Progressing").unwrap().message;
+    assert!(message.contains("correct its template"), "{message}");
 }
 
 #[test]
