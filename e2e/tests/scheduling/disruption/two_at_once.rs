@@ -183,6 +183,14 @@ impl Model<'_> {
         self.ctx.wait_for_within(RECOVERY, text, holds).await
     }
 
+    async fn wait_for_failing_revision(&self) -> Result<()> {
+        self.wait_for("a revision is failing", |state| {
+            let mut sets = state.all(Kind::Lws);
+            sets.any(|lws| lws.at("/status/failingRevisions/0").is_object())
+        })
+        .await
+    }
+
     async fn inject(&self, fault: Fault, pod: &Object) -> Result<()> {
         match fault {
             Fault::Crash => self.ctx.restart_container(pod.name(), "c").await,
@@ -414,6 +422,70 @@ async fn fix_of_a_failing_revision_serves_on_a_full_pool() -> Result<()> {
         }
         sleep(Duration::from_secs(80)).await;
         wait_for_only(model.ctx, NEW, model.pods()).await
+    })
+    .await
+}
+
+/// The quota fits one group of each role, so each revision could keep only a part of a group.
+#[tokio::test]
+async fn fix_of_a_crashing_revision_gets_its_quota() -> Result<()> {
+    play(BOTH, &[()], async |model, ()| {
+        model.ctx.create_gpu_quota(model.pods()).await?;
+        let leader = model.start(model.roles.len()).await?;
+        model.old.set(Start::Crashes);
+        model.inject(Fault::Crash, &leader).await?;
+        model.wait_for_failing_revision().await?;
+        model.apply(NEW).await?;
+        sleep(Duration::from_secs(80)).await;
+        wait_for_only(model.ctx, NEW, model.pods()).await
+    })
+    .await
+}
+
+/// The second revision's prefill crashes, so its ready decode serves nothing. After a node is
+/// lost, the pool fits exactly the old revision and the fix.
+#[tokio::test]
+async fn fix_gets_the_nodes_of_a_revision_that_never_served() -> Result<()> {
+    play(&[TWO_ROLES], &[()], async |model, ()| {
+        model.start(model.roles.len()).await?;
+        model.ctx.add_gpu_nodes("b", 1, 1).await?;
+        model.old.set(Start::Crashes);
+        model.apply("nginx:crashing").await?;
+        model.wait_for_failing_revision().await?;
+        model
+            .inject(Fault::LostNode, &model.old_leader("decode")?)
+            .await?;
+        model.apply(NEW).await?;
+        model
+            .wait_for("the fix serves", |it| model.serves(it, NEW))
+            .await
+    })
+    .await
+}
+
+/// The variant is the image that returns, after the new revision has failed too.
+#[tokio::test]
+async fn model_serves_once_either_missing_image_is_back() -> Result<()> {
+    play(BOTH, &[OLD, NEW], async |model, image| {
+        let leader = model.start(0).await?;
+        model.old.set(Start::LacksImage);
+        model.inject(Fault::Crash, &leader).await?;
+        model.wait_for_failing_revision().await?;
+        model.roll_out(Start::LacksImage, has_failed).await?;
+        model
+            .wait_for("the old revision is tried again", |state| {
+                let mut pods = state.all(Kind::Pod);
+                pods.any(|it| !is_new(it) && has_failed(it) && !it.is_terminating())
+            })
+            .await?;
+        let start = if image == OLD { model.old } else { model.new };
+        start.set(Start::Loads);
+        // The old revision's turn lasts as long as the outage before it.
+        let serves = |state: &NamespaceState| model.serves(state, image);
+        model
+            .ctx
+            .wait_for_within(2 * RECOVERY, "the model serves", serves)
+            .await
     })
     .await
 }

@@ -167,8 +167,7 @@ async fn deletion_of_a_set_with_pending_workers_leaves_no_claim() -> Result<()> 
 
 #[tokio::test]
 async fn deletion_of_a_set_that_is_being_created_leaves_no_claim() -> Result<()> {
-    on_shared_cluster(async |ctx| {
-        ctx.wait_for_garbage_collector().await?;
+    let scenario = async |ctx: &TestContext, kind: Kind| {
         let claim = json!({"metadata": {"name": "data"}, "spec": {
             "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}},
         }});
@@ -176,14 +175,32 @@ async fn deletion_of_a_set_that_is_being_created_leaves_no_claim() -> Result<()>
             "volumeClaimTemplates": [claim],
             "persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Delete"},
         }));
-        ctx.create(lws).await?;
+        if kind == Kind::Lws {
+            ctx.create(lws).await?;
+        } else {
+            let role = json!({"spec": lws.json()["spec"]});
+            ctx.create(DsBuilder::new("demo", &[]).role("decode", role))
+                .await?;
+        }
         wait_for("the first claim exists", async || {
             Ok(!list(ctx, "pvc").await?.is_empty())
         })
         .await?;
-        ctx.delete(Kind::Lws, "demo").await?;
-        ctx.wait_for_deletion("demo").await?;
+        ctx.delete(kind, "demo").await?;
+        ctx.wait_for("the StatefulSets and pods are gone", |state| {
+            state
+                .all(Kind::StatefulSet)
+                .chain(state.all(Kind::Pod))
+                .count()
+                == 0
+        })
+        .await?;
         owned_claims(ctx, 0).await.map(drop)
+    };
+    on_shared_cluster(async |ctx| {
+        ctx.wait_for_garbage_collector().await?;
+        ctx.for_every_case(1, [Kind::Lws, Kind::DisaggregatedSet], scenario)
+            .await
     })
     .await
 }

@@ -2,12 +2,13 @@
 //!
 //! Fixtures and terms are defined in [`lws_e2e`].
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::admissionregistration::v1::{
     ValidatingAdmissionPolicy, ValidatingAdmissionPolicyBinding,
 };
 use kube::api::{Api, DeleteParams, PostParams};
-use lws_e2e::{Kind, LwsBuilder, Shape, TestContext, on_shared_cluster};
+use lws_api::names::label;
+use lws_e2e::{DsBuilder, Kind, LwsBuilder, Shape, TestContext, on_shared_cluster};
 use serde_json::{Value, from_value, json};
 
 async fn wait_for_image(ctx: &TestContext, image: &str, pods: usize) -> Result<()> {
@@ -92,28 +93,50 @@ async fn rollout_proceeds_if_a_policy_lets_only_kubernetes_create_pods() -> Resu
     on_shared_cluster(async |ctx| ctx.for_every_shape(1, scenario).await).await
 }
 
+/// A Hash leader always waits for its workers, so only Ordinal sets and roles can serve this way.
 #[tokio::test]
 async fn leader_of_unready_workers_becomes_ready_under_a_later_policy() -> Result<()> {
-    on_shared_cluster(async |ctx| {
-        ctx.create(LwsBuilder::new("llm", 1, 2).manual_readiness())
+    let scenario = async |ctx: &TestContext, is_role: bool| {
+        let set = |policies: Value| {
+            let lws = LwsBuilder::new("llm", 1, 2)
+                .manual_readiness()
+                .spec(policies);
+            if is_role {
+                let role = json!({"spec": lws.json()["spec"]});
+                DsBuilder::new("llm", &[]).role("decode", role).into()
+            } else {
+                lws.json()
+            }
+        };
+        ctx.apply(set(json!({}))).await?;
+        ctx.wait_for("the pods exist", |state| state.all(Kind::Pod).count() == 2)
             .await?;
-        ctx.wait_for_pods("llm", 2).await?;
+        let lws = ctx
+            .state()
+            .all(Kind::Pod)
+            .find_map(|pod| pod.label(label::NAME).map(str::to_owned));
+        let lws = lws.context("no pod has the name of its set")?;
+        let (leader, worker) = (format!("{lws}-0"), format!("{lws}-0-1"));
         // A pod with manual readiness runs only once it has been made ready.
-        ctx.make_ready("llm-0-1").await?;
-        ctx.make_unready("llm-0-1").await?;
-        ctx.make_ready("llm-0").await?;
+        ctx.make_ready(&worker).await?;
+        ctx.make_unready(&worker).await?;
+        ctx.make_ready(&leader).await?;
         ctx.wait_for("the status records the unready workers", |state| {
-            state.lws("llm").at("/status/servesWithUnreadyWorkers") == true
+            let set = state.find(Kind::Lws, &lws);
+            set.is_some_and(|it| it.at("/status/servesWithUnreadyWorkers") == true)
         })
         .await?;
-        ctx.patch_spec("llm", json!({"disruptionPolicy": {}}))
-            .await?;
-        let old = ctx.state().group_uids("llm", 0);
-        ctx.delete(Kind::Pod, "llm-0").await?;
-        ctx.wait_for_replacement("llm", 0, &old).await?;
-        let gates = ctx.state().pod("llm-0").at("/spec/readinessGates").clone();
+        ctx.apply(set(json!({"disruptionPolicy": {}}))).await?;
+        ctx.wait_for("the policy applies", |state| {
+            state.lws(&lws).at("/spec/disruptionPolicy").is_object()
+        })
+        .await?;
+        let old = ctx.state().group_uids(&lws, 0);
+        ctx.delete(Kind::Pod, &leader).await?;
+        ctx.wait_for_replacement(&lws, 0, &old).await?;
+        let gates = ctx.state().pod(&leader).at("/spec/readinessGates").clone();
         ensure!(gates.is_null(), "the leader has the gates {gates}");
         Ok(())
-    })
-    .await
+    };
+    on_shared_cluster(async |ctx| ctx.for_every_case(2, [false, true], scenario).await).await
 }
