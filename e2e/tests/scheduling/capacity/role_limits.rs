@@ -12,7 +12,7 @@ use lws_e2e::fixtures::capacity::rollouts::{BROKEN, Full, Rollout, all_finish};
 use lws_e2e::fixtures::capacity::{
     NEW, OLD, pod, wait_for_bound_pods, wait_for_only, wait_for_recovery, wait_for_unschedulable,
 };
-use lws_e2e::fixtures::starts::{Start, run_kubelets};
+use lws_e2e::fixtures::starts::{Start, has_failing_revision, run_kubelets};
 use lws_e2e::{DsBuilder, Kind, LwsBuilder, Object, TestContext, on_shared_cluster};
 use lws_testenv::START_AFTER;
 use serde_json::json;
@@ -316,11 +316,8 @@ async fn fix_of_a_dead_prefill_gets_the_capacity(
         old.set(fault);
         let crashed = old_pod(ctx, "prefill")?;
         ctx.restart_container(crashed.name(), "c").await?;
-        ctx.wait_for("the old revision is failing", |state| {
-            let mut sets = state.all(Kind::Lws);
-            sets.any(|lws| lws.at("/status/failingRevisions/0").is_object())
-        })
-        .await?;
+        ctx.wait_for("the old revision is failing", has_failing_revision)
+            .await?;
         ctx.apply(run.set(NEW)).await?;
         sleep(OVER_A_MINUTE).await;
         wait_for_only(ctx, NEW, run.groups()).await

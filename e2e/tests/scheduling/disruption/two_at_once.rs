@@ -13,7 +13,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use lws_api::names::{annotation, ds_label, label};
 use lws_e2e::fixtures::capacity::{NEW, OLD, is_new, pod, wait_for_bound_pods, wait_for_only};
-use lws_e2e::fixtures::starts::{Start, has_failed, run_kubelets};
+use lws_e2e::fixtures::starts::{Start, has_failed, has_failing_revision, run_kubelets};
 use lws_e2e::{
     DsBuilder, Kind, LwsBuilder, NamespaceState, Object, TestContext, on_shared_cluster,
 };
@@ -184,11 +184,8 @@ impl Model<'_> {
     }
 
     async fn wait_for_failing_revision(&self) -> Result<()> {
-        self.wait_for("a revision is failing", |state| {
-            let mut sets = state.all(Kind::Lws);
-            sets.any(|lws| lws.at("/status/failingRevisions/0").is_object())
-        })
-        .await
+        self.wait_for("a revision is failing", has_failing_revision)
+            .await
     }
 
     async fn inject(&self, fault: Fault, pod: &Object) -> Result<()> {

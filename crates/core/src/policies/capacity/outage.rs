@@ -67,8 +67,8 @@ pub(crate) fn old_revision_keeps_nodes_until(lws: &Lws, cache: &Cache) -> Option
 /// revision.
 ///
 /// The wait is `schedulingDeadlineSeconds` plus the length of the outage when the pod got its node.
-/// It thus doubles with each turn, as the backoff between reclaims does, because other workloads can
-/// take the nodes whenever the revisions change places.
+/// It thus doubles with each turn, as the backoff between reclaims does, because other workloads
+/// can take the nodes whenever the revisions change places.
 fn end_of_turn(set: &Lws, pod: &Pod) -> Option<Timestamp> {
     let key = pod.meta.label(label::REVISION);
     if !pod.lacks_container() || !set.was_ever_available(key) {
