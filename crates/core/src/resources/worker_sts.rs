@@ -74,7 +74,8 @@ pub fn worker_sts(group: &WorkerSts<'_>) -> Value {
         &group.spec.leader_worker_template,
         &lws.key().namespace,
     );
-    // The StatefulSet can outlive its set, and create claims that nothing would delete.
+    // The StatefulSet can outlive its set, and create claims that nothing would delete. The leader
+    // StatefulSet gets no annotation, because upstream could not update it after a switch back.
     // Test: `only_claims_that_go_with_their_set_are_annotated`.
     if RetentionPolicy::new(group.spec).when_deleted && RetentionPolicy::new(&lws.spec).when_deleted
     {

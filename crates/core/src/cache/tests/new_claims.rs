@@ -35,8 +35,18 @@ fn claim() -> Builder<VolumeClaim> {
     testing::leader_claim("x").created_at(NOW)
 }
 
+fn worker_claim() -> Builder<VolumeClaim> {
+    let claim = testing::claim("data-x-0-1").of_lws("x").in_group(0);
+    claim.created_at(NOW)
+}
+
+fn annotated_claim() -> Builder<VolumeClaim> {
+    worker_claim().annotation(annotation::DELETE_UNLESS_ADOPTED, "true")
+}
+
 fn pod() -> Builder<Pod> {
-    leader(0).created_at(NOW)
+    let pod = leader(0).controlled_by("StatefulSet", "x", "x-sts");
+    pod.created_at(NOW)
 }
 
 /// Delivers one watch event, or lets the record of a deleted set expire.
@@ -59,6 +69,15 @@ fn deliver(cache: &mut Cache, event: &str) {
         "pod" => cache.put(pod()),
         "pod-stops" => cache.put(pod().on_node("n").terminating_at(NOW + LATER)),
         "pending-pod-gone" => cache.delete(pod().terminating_at(NOW + LATER)),
+        "restored-pod" => cache.put(leader(0).created_at(NOW)),
+        "worker-claim" => cache.put(worker_claim()),
+        "annotated" => cache.put(annotated_claim()),
+        "later-annotated" => cache.put(annotated_claim().created_at(NOW + LATER)),
+        "listed-annotated" => cache.relist([annotated_claim()]),
+        "worker" => cache.put(worker(0).created_at(NOW)),
+        "pending-worker-gone" => cache.delete(worker(0).terminating_at(NOW + LATER)),
+        "sts" => cache.put(worker_sts(0)),
+        "sts-gone" => cache.relist::<StatefulSet>([]),
         "expiry" => {
             cache.expire_new_claims(Duration::ZERO);
             cache.expire_new_claims(TOMBSTONE_TTL * 2);
@@ -69,7 +88,7 @@ fn deliver(cache: &mut Cache, event: &str) {
 }
 
 #[test]
-fn only_a_claim_that_was_created_for_a_leader_goes_with_its_set() {
+fn only_a_claim_that_was_created_for_a_pod_goes_with_its_set() {
     for (events, is_deleted) in [
         ("set claim pod set-gone", true),
         ("set set-gone claim pod", true),
@@ -80,7 +99,16 @@ fn only_a_claim_that_was_created_for_a_leader_goes_with_its_set() {
         ("set claim pod set-gone pod-stops expiry", true),
         ("parent child parent-gone set-gone claim pod", true),
         ("parent parent-gone child claim pod set-gone", true),
+        ("set set-gone worker-claim worker", true),
+        ("set set-gone later-annotated pending-worker-gone", true),
+        ("set sts set-gone annotated sts-gone", true),
         // The claim can be a restored or retained one.
+        ("annotated", false),
+        ("set sts worker set-gone sts-gone later-annotated", false),
+        ("set sts set-gone worker-claim sts-gone", false),
+        ("set sts listed-annotated worker set-gone sts-gone", false),
+        ("set set-gone worker-claim pod", false),
+        ("set set-gone claim restored-pod", false),
         ("set set-gone claim", false),
         ("set pod set-gone pod-stops later-claim", false),
         ("set listed-claim pod set-gone", false),
@@ -91,6 +119,7 @@ fn only_a_claim_that_was_created_for_a_leader_goes_with_its_set() {
         ("retain claim pod set-gone", false),
         ("set claim pod retain set-gone", false),
         ("set claim pod orphan set-gone", false),
+        ("set sts annotated worker retain set-gone sts-gone", false),
         (
             "parent child claim pod parent-retain parent-gone set-gone",
             false,

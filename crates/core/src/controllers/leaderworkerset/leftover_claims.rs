@@ -60,28 +60,34 @@ impl LeftoverClaims {
 
 #[cfg(test)]
 mod tests {
-    use lws_api::names::annotation::DELETE_UNLESS_ADOPTED;
+    use serde_json::json;
 
     use super::*;
-    use crate::testing::{CacheExt, leader_claim, leader_sts, lws};
+    use crate::model::Lws;
+    use crate::testing::{CacheExt, NOW, leader, leader_claim, leader_sts, lws};
 
     #[test]
-    fn only_an_annotated_ownerless_claim_of_a_set_that_is_gone_is_deleted() {
-        let annotated = || leader_claim("demo").annotation(DELETE_UNLESS_ADOPTED, "true");
-        let owned = annotated().controlled_by("StatefulSet", "db", "db-uid");
-        let set = lws("demo").build();
+    fn only_a_new_ownerless_claim_of_a_set_that_is_gone_is_deleted() {
+        let claim = || leader_claim("demo").created_at(NOW);
+        let owned = claim().controlled_by("StatefulSet", "db", "db-uid");
+        let policy = json!({"persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Delete"}});
+        let set = lws("demo").spec(json!({"leaderWorkerTemplate": policy}));
+        let set = set.build();
         for (case, claim, is_deleted) in [
-            ("left over", annotated(), true),
-            ("retained", leader_claim("demo"), false),
+            ("left over", claim(), true),
             ("has an owner", owned, false),
-            ("set exists", annotated(), false),
-            ("StatefulSet exists", annotated(), false),
+            ("set exists", claim(), false),
+            ("StatefulSet exists", claim(), false),
         ] {
             let mut cache = Cache::default();
+            cache.put(set.clone());
             cache.put(claim);
-            if case == "set exists" {
-                cache.put(set.clone());
-            } else if case == "StatefulSet exists" {
+            let pod = leader("demo", 0).controlled_by("StatefulSet", "demo", "demo-sts");
+            cache.put(pod.created_at(NOW));
+            if case != "set exists" {
+                cache.relist::<Lws>([]);
+            }
+            if case == "StatefulSet exists" {
                 cache.put(leader_sts("demo"));
             }
             let steps = LeftoverClaims::observe(set.key(), &cache).map(|it| it.plan().steps);

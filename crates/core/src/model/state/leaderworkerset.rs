@@ -142,7 +142,7 @@ pub fn is_deleted_unless_adopted(claim: &Meta) -> bool {
     claim.annotation(annotation::DELETE_UNLESS_ADOPTED) == "true"
 }
 
-/// Encodes the annotation of a claim template that lets lws delete a claim whose set is gone.
+/// Encodes the annotation of a claim template that shows a claim to be new.
 pub fn encode_deleted_unless_adopted() -> Annotation {
     (annotation::DELETE_UNLESS_ADOPTED, "true".to_owned())
 }

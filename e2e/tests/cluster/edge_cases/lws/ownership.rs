@@ -4,15 +4,17 @@
 //! Fixtures and terms are defined in [`lws_e2e`].
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use kube::error::Error;
-use lws_api::names::ds_label;
+use lws_api::names::{annotation, ds_label};
 use lws_e2e::{
     DsBuilder, Kind, LwsBuilder, NamespaceState, Object, TestContext, on_shared_cluster,
     unrelated_workload, wait_for,
 };
 use serde_json::{Value, json};
+use tokio::time::sleep;
 
 async fn list(ctx: &TestContext, kinds: &str) -> Result<Vec<Value>> {
     let mut list: Value = serde_json::from_str(&ctx.kubectl(&["get", kinds, "-o", "json"]).await?)?;
@@ -127,24 +129,28 @@ async fn claims_follow_the_retention_policy_of_the_set() -> Result<()> {
     .await
 }
 
+/// Starts the set `demo` with a claim template and `whenDeleted: Delete`.
+fn with_deleted_claims(replicas: i64, size: i64) -> LwsBuilder {
+    let claim = json!({"metadata": {"name": "data"}, "spec": {
+        "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}},
+    }});
+    LwsBuilder::new("demo", replicas, size).group(json!({
+        "volumeClaimTemplates": [claim],
+        "persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Delete"},
+    }))
+}
+
 #[tokio::test]
 async fn deletion_of_a_set_with_pending_workers_leaves_no_claim() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.wait_for_garbage_collector().await?;
         let node = format!("{}-node", ctx.namespace());
         ctx.add_node(&node, json!({"type": "kwok"})).await?;
-        let claim = json!({"metadata": {"name": "data"}, "spec": {
-            "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}},
-        }});
         // No claim is ever bound, so only the leaders run, which bypass the scheduler.
         let leader = json!({"spec": {"nodeName": node, "tolerations": [{"operator": "Exists"}]}});
-        let lws = LwsBuilder::new("demo", 2, 3)
+        let lws = with_deleted_claims(2, 3)
             .default_leader_template()
-            .group(json!({
-                "leaderTemplate": leader,
-                "volumeClaimTemplates": [claim],
-                "persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Delete"},
-            }));
+            .group(json!({"leaderTemplate": leader}));
         ctx.create(lws).await?;
         ctx.wait_for_pods("demo", 6).await?;
         let first = owned_claims(ctx, 6).await?;
@@ -165,16 +171,47 @@ async fn deletion_of_a_set_with_pending_workers_leaves_no_claim() -> Result<()> 
     .await
 }
 
+/// The backup has the claims as the StatefulSets created them, before their set adopted them.
+#[tokio::test]
+async fn claim_that_is_restored_right_after_the_deletion_stays() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.wait_for_garbage_collector().await?;
+        ctx.create(with_deleted_claims(1, 2)).await?;
+        owned_claims(ctx, 2).await?;
+        let backup = list(ctx, "pvc").await?;
+        ctx.delete(Kind::Lws, "demo").await?;
+        ctx.wait_for_deletion("demo").await?;
+        owned_claims(ctx, 0).await?;
+
+        // Timestamps have whole seconds.
+        sleep(Duration::from_secs(1)).await;
+        for claim in backup {
+            let metadata = json!({
+                "name": claim["metadata"]["name"],
+                "labels": claim["metadata"]["labels"],
+                "annotations": {annotation::DELETE_UNLESS_ADOPTED: "true"},
+            });
+            let claim = json!({
+                "apiVersion": "v1", "kind": "PersistentVolumeClaim",
+                "metadata": metadata, "spec": claim["spec"],
+            });
+            let arguments = ["-n", ctx.namespace(), "create", "-f-"];
+            let target = ctx.env().target();
+            target.kubectl_with(&arguments, &claim.to_string())?;
+        }
+        sleep(Duration::from_secs(5)).await;
+        let restored = list(ctx, "pvc").await?;
+        let is_intact = |it: &&Value| it["metadata"]["deletionTimestamp"].is_null();
+        assert_eq!(restored.iter().filter(is_intact).count(), 2);
+        Ok(())
+    })
+    .await
+}
+
 #[tokio::test]
 async fn deletion_of_a_set_that_is_being_created_leaves_no_claim() -> Result<()> {
     let scenario = async |ctx: &TestContext, kind: Kind| {
-        let claim = json!({"metadata": {"name": "data"}, "spec": {
-            "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}},
-        }});
-        let lws = LwsBuilder::new("demo", 100, 1).group(json!({
-            "volumeClaimTemplates": [claim],
-            "persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Delete"},
-        }));
+        let lws = with_deleted_claims(100, 1);
         if kind == Kind::Lws {
             ctx.create(lws).await?;
         } else {
