@@ -294,6 +294,9 @@ spec:
                             type: string
                           description: Annotations to add to the LeaderWorkerSets.
                           type: object
+                        creationTimestamp:
+                          description: Not used.
+                          type: string
                         finalizers:
                           description: Not used.
                           items:
@@ -628,6 +631,8 @@ spec:
                                       additionalProperties:
                                         type: string
                                       type: object
+                                    creationTimestamp:
+                                      type: string
                                     finalizers:
                                       items:
                                         type: string
@@ -3995,6 +4000,8 @@ spec:
                                                         additionalProperties:
                                                           type: string
                                                         type: object
+                                                      creationTimestamp:
+                                                        type: string
                                                       finalizers:
                                                         items:
                                                           type: string
@@ -4743,6 +4750,8 @@ spec:
                                         additionalProperties:
                                           type: string
                                         type: object
+                                      creationTimestamp:
+                                        type: string
                                       finalizers:
                                         items:
                                           type: string
@@ -4945,6 +4954,8 @@ spec:
                                       additionalProperties:
                                         type: string
                                       type: object
+                                    creationTimestamp:
+                                      type: string
                                     finalizers:
                                       items:
                                         type: string
@@ -8312,6 +8323,8 @@ spec:
                                                         additionalProperties:
                                                           type: string
                                                         type: object
+                                                      creationTimestamp:
+                                                        type: string
                                                       finalizers:
                                                         items:
                                                           type: string
@@ -10281,6 +10294,8 @@ spec:
                             additionalProperties:
                               type: string
                             type: object
+                          creationTimestamp:
+                            type: string
                           finalizers:
                             items:
                               type: string
@@ -13648,6 +13663,8 @@ spec:
                                               additionalProperties:
                                                 type: string
                                               type: object
+                                            creationTimestamp:
+                                              type: string
                                             finalizers:
                                               items:
                                                 type: string
@@ -14392,6 +14409,8 @@ spec:
                               additionalProperties:
                                 type: string
                               type: object
+                            creationTimestamp:
+                              type: string
                             finalizers:
                               items:
                                 type: string
@@ -14594,6 +14613,8 @@ spec:
                             additionalProperties:
                               type: string
                             type: object
+                          creationTimestamp:
+                            type: string
                           finalizers:
                             items:
                               type: string
@@ -17961,6 +17982,8 @@ spec:
                                               additionalProperties:
                                                 type: string
                                               type: object
+                                            creationTimestamp:
+                                              type: string
                                             finalizers:
                                               items:
                                                 type: string

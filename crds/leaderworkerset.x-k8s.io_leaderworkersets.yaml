@@ -333,6 +333,8 @@ spec:
                             additionalProperties:
                               type: string
                             type: object
+                          creationTimestamp:
+                            type: string
                           finalizers:
                             items:
                               type: string
@@ -3714,6 +3716,8 @@ spec:
                                               additionalProperties:
                                                 type: string
                                               type: object
+                                            creationTimestamp:
+                                              type: string
                                             finalizers:
                                               items:
                                                 type: string
@@ -4454,6 +4458,8 @@ spec:
                               additionalProperties:
                                 type: string
                               type: object
+                            creationTimestamp:
+                              type: string
                             finalizers:
                               items:
                                 type: string
@@ -4660,6 +4666,8 @@ spec:
                             additionalProperties:
                               type: string
                             type: object
+                          creationTimestamp:
+                            type: string
                           finalizers:
                             items:
                               type: string
@@ -8041,6 +8049,8 @@ spec:
                                               additionalProperties:
                                                 type: string
                                               type: object
+                                            creationTimestamp:
+                                              type: string
                                             finalizers:
                                               items:
                                                 type: string

@@ -139,6 +139,9 @@ spec:
                             type: string
                           description: Annotations to add to the LeaderWorkerSets.
                           type: object
+                        creationTimestamp:
+                          description: Not used.
+                          type: string
                         finalizers:
                           description: Not used.
                           items:
@@ -438,6 +441,8 @@ spec:
                                       additionalProperties:
                                         type: string
                                       type: object
+                                    creationTimestamp:
+                                      type: string
                                     finalizers:
                                       items:
                                         type: string
@@ -3819,6 +3824,8 @@ spec:
                                                         additionalProperties:
                                                           type: string
                                                         type: object
+                                                      creationTimestamp:
+                                                        type: string
                                                       finalizers:
                                                         items:
                                                           type: string
@@ -4559,6 +4566,8 @@ spec:
                                         additionalProperties:
                                           type: string
                                         type: object
+                                      creationTimestamp:
+                                        type: string
                                       finalizers:
                                         items:
                                           type: string
@@ -4765,6 +4774,8 @@ spec:
                                       additionalProperties:
                                         type: string
                                       type: object
+                                    creationTimestamp:
+                                      type: string
                                     finalizers:
                                       items:
                                         type: string
@@ -8146,6 +8157,8 @@ spec:
                                                         additionalProperties:
                                                           type: string
                                                         type: object
+                                                      creationTimestamp:
+                                                        type: string
                                                       finalizers:
                                                         items:
                                                           type: string

@@ -366,6 +366,9 @@ pub struct EmbeddedMetadata {
     pub annotations: Option<BTreeMap<String, String>>,
     /// Not used.
     #[serde(skip_serializing_if = "Option::is_none")]
+    pub creation_timestamp: Option<String>,
+    /// Not used.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub finalizers: Option<Vec<String>>,
     /// Labels to add to the LeaderWorkerSets.
     #[serde(skip_serializing_if = "Option::is_none")]

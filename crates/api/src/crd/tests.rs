@@ -257,8 +257,10 @@ fn map_keys_are_required_or_defaulted() {
     assert_eq!(port["default"], "TCP");
 }
 
+/// Go tools export `creationTimestamp: null`. Server-side apply would reject an undeclared field
+/// before the webhook can remove it.
 #[test]
-fn embedded_metadata_has_five_fields() {
+fn embedded_metadata_has_the_fields_of_upstream_and_a_creation_timestamp() {
     let (lws, ds) = (schema(LWS), schema(DS));
     for metadata in [
         field(&lws, "spec.leaderWorkerTemplate.leaderTemplate.metadata"),
@@ -280,7 +282,14 @@ fn embedded_metadata_has_five_fields() {
         let fields: Vec<_> = metadata["properties"].as_object().unwrap().keys().collect();
         assert_eq!(
             fields,
-            ["annotations", "finalizers", "labels", "name", "namespace"]
+            [
+                "annotations",
+                "creationTimestamp",
+                "finalizers",
+                "labels",
+                "name",
+                "namespace"
+            ]
         );
     }
 }

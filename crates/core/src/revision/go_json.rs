@@ -181,7 +181,8 @@ mod tests {
         }
     }
 
-    /// Lists the fields of an OpenAPI schema that `go_type` lacks.
+    /// Lists the fields of an OpenAPI schema that `go_type` lacks. The webhook removes
+    /// `creationTimestamp`, so no revision has it.
     fn find_unknown(schema: &Value, go_type: &str, unknown: &mut BTreeSet<String>) {
         let name = go_type.trim_start_matches(['*', '[', ']']);
         let schema = schema.get("items").unwrap_or(schema);
@@ -189,7 +190,7 @@ mod tests {
             let mut fields = STRUCTS.get(name).into_iter().flatten();
             if let Some(field) = fields.find(|field| field.name == key) {
                 find_unknown(property, field.go_type, unknown);
-            } else if name != "PersistentVolumeClaimStatus" {
+            } else if name != "PersistentVolumeClaimStatus" && key != "creationTimestamp" {
                 unknown.insert(format!("{name}.{key}"));
             }
         }

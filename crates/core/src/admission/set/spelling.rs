@@ -60,6 +60,11 @@ fn repair_value(go_type: &str, value: &mut Value) {
             }
         }
         (_, Value::Object(fields)) => {
+            // The CRDs declare this field only for server-side apply, and upstream's prune it.
+            // Test: `manifest_that_go_exported_is_accepted_by_server_side_apply`.
+            if go_type == "ObjectMeta" {
+                fields.remove("creationTimestamp");
+            }
             for (name, field) in fields {
                 let field_type = go_type.strip_prefix("map[]").or(field_type(go_type, name));
                 if let Some(field_type) = field_type {

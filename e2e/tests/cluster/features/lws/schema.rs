@@ -175,6 +175,45 @@ fn sets_with(spec: &Value) -> [(Value, &'static str); 2] {
 }
 
 #[tokio::test]
+async fn manifest_that_go_exported_is_accepted_by_server_side_apply() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        for time in [Value::Null, json!("2026-01-02T03:04:05Z")] {
+            let metadata = json!({"creationTimestamp": time});
+            let storage = json!({
+                "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}},
+            });
+            let scratch = json!({"volumeClaimTemplate": {"metadata": metadata, "spec": storage}});
+            let group = json!({
+                "workerTemplate": {"metadata": metadata, "spec": {
+                    "containers": [{"name": "c", "image": "nginx:1.27", "resources": {}}],
+                    "volumes": [{"name": "scratch", "ephemeral": scratch}],
+                }},
+                "volumeClaimTemplates": [{
+                    "metadata": {"name": "data", "creationTimestamp": time},
+                    "spec": storage,
+                    "status": {},
+                }],
+            });
+            // The builders take merge patches, which would drop a null.
+            for (mut set, pointer) in sets_with(&json!({})) {
+                set.pointer_mut(pointer).unwrap()["leaderWorkerTemplate"] = group.clone();
+                if let Some(role) = set.pointer_mut("/spec/roles/1") {
+                    role["metadata"] = metadata.clone();
+                }
+                for _ in 0..2 {
+                    let stored = ctx.apply(set.clone()).await?;
+                    let spec = stored.at("/spec").to_string();
+                    assert!(!spec.contains("creationTimestamp"), "{spec}");
+                    assert_eq!(stored.at("/metadata/generation"), 1, "{spec}");
+                }
+            }
+        }
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
 async fn server_side_apply_can_empty_an_object_and_remove_it() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let volumes = |empty_dir: Value| {
