@@ -201,9 +201,6 @@ pub mod annotation {
     /// On a PersistentVolumeClaim: the UID of the DisaggregatedSet that deletes the claim once two
     /// later revisions have been rolled out.
     pub const DELETE_WHEN_REPLACED: &str = "leaderworkerset.sigs.k8s.io/delete-when-replaced";
-    /// On a worker's PersistentVolumeClaim under `whenDeleted: Delete`: `true` from its creation
-    /// until its set adopts it.
-    pub const DELETE_UNLESS_ADOPTED: &str = "leaderworkerset.sigs.k8s.io/delete-unless-adopted";
     /// On a PersistentVolumeClaim: `true` once it has received the labels of its claim template.
     pub const TEMPLATE_LABELED: &str = "leaderworkerset.sigs.k8s.io/template-labeled";
     /// The user's description of a change, on a LeaderWorkerSet or DisaggregatedSet. Copied to its

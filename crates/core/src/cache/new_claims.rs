@@ -2,77 +2,35 @@
 //! `whenDeleted: Delete`, until the set adopts them.
 //!
 //! A StatefulSet creates its claims without an owner, and finishes a batch of pods even after it
-//! was deleted. A retained or restored claim has the same name, labels and annotations. So a claim
-//! counts only if this manager saw it being created, at a time when its StatefulSet can have done
-//! that. All other claims are kept.
+//! was deleted. A retained or restored claim can have the same metadata, except in the watch event
+//! of its creation, whose `managedFields` name the creator. So a manager that has missed that event
+//! keeps the claim.
 // Tests: `deletion_of_a_set_that_is_being_created_leaves_no_claim`,
-// `claim_that_is_restored_right_after_the_deletion_stays`.
+// `claim_that_is_restored_during_the_deletion_stays`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use jiff::Timestamp;
-
 use super::change::Delta;
-use super::{Cache, TOMBSTONE_TTL, Triggers};
-use crate::model::{Kind, Lws, Pod, RetentionPolicy, Uid, VolumeClaim, state};
+use super::{Cache, TOMBSTONE_TTL};
+use crate::model::{Kind, Lws, RetentionPolicy, Uid, VolumeClaim};
 
 /// The unadopted claims of one LeaderWorkerSet with `whenDeleted: Delete`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct NewClaims {
-    /// The claims that have had no owner since their creation.
+    /// The claims that have had no owner since a StatefulSet created them.
     claims: BTreeSet<Uid>,
-    /// The last time at which a StatefulSet can have created a claim for each part of a group. A
-    /// later claim comes from someone else, such as a tool that restores a backup.
-    created_until: BTreeMap<ClaimUser, Timestamp>,
-    /// When `Cache::expire_new_claims` first found the set and its pods gone.
+    /// When `Cache::expire_new_claims` first found the set and its StatefulSets gone.
     ttl_start: Option<Duration>,
 }
 
-/// The leader or the workers of one group.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct ClaimUser {
-    group: u32,
-    is_leader: bool,
-}
-
-impl ClaimUser {
-    fn of_claim(claim: &VolumeClaim) -> Option<Self> {
-        let (_, group) = claim.origin()?;
-        let is_leader = claim.is_for_leader();
-        Some(Self { group, is_leader })
-    }
-
-    fn of_pod(pod: &Pod) -> Option<Self> {
-        let (group, is_leader) = (pod.meta.group_index()?, pod.is_leader());
-        Some(Self { group, is_leader })
-    }
-}
-
-impl NewClaims {
-    /// Records that claims can have been created for `user` until `time`. Returns whether that is
-    /// later than was known.
-    fn extend_creation(&mut self, user: ClaimUser, time: Timestamp) -> bool {
-        let is_later = self.created_until.get(&user) < Some(&time);
-        if is_later {
-            self.created_until.insert(user, time);
-        }
-        is_later
-    }
-}
-
 impl Cache {
-    /// Returns whether a claim was created for a pod under `whenDeleted: Delete`, and no set has
+    /// Returns whether a StatefulSet created `claim` under `whenDeleted: Delete`, and no set has
     /// adopted it yet.
-    pub(crate) fn is_deleted_unless_adopted(&self, claim: &VolumeClaim) -> bool {
+    pub(crate) fn is_new_claim(&self, claim: &VolumeClaim) -> bool {
         let meta = &claim.meta;
-        let Some(seen) = meta.lws_key().and_then(|set| self.new_claims.get(&set)) else {
-            return false;
-        };
-        let until = ClaimUser::of_claim(claim).and_then(|user| seen.created_until.get(&user));
-        meta.is_adoptable()
-            && seen.claims.contains(&meta.uid)
-            && until.is_some_and(|until| meta.creation_timestamp <= Some(*until))
+        let seen = meta.lws_key().and_then(|set| self.new_claims.get(&set));
+        meta.is_adoptable() && seen.is_some_and(|seen| seen.claims.contains(&meta.uid))
     }
 
     /// Starts to track the claims of `lws`, or forgets them if they are to outlive it. Once the set
@@ -96,72 +54,32 @@ impl Cache {
         }
     }
 
-    /// Records a claim that was just created, and forgets one that has an owner or is gone. A claim
-    /// that first appears in a list (`is_listed`) can be of any age.
+    /// Records a claim that a StatefulSet has just created, and forgets one that has an owner or is
+    /// gone. A claim that first appears in a list (`is_listed`) can be of any age.
     pub(super) fn track_new_claim(&mut self, delta: &Delta<VolumeClaim>, is_listed: bool) {
         let Some(claim) = delta.versions().last() else {
             return;
         };
         let meta = &claim.meta;
-        let Some(set) = meta.lws_key() else {
+        let Some(seen) = meta.lws_key().and_then(|set| self.new_claims.get_mut(&set)) else {
             return;
         };
-        let Some(seen) = self.new_claims.get_mut(&set) else {
-            return;
-        };
+        let is_created = delta.old.is_none() && !is_listed;
         if delta.new.is_none() || meta.has_owners {
             seen.claims.remove(&meta.uid);
-        } else if delta.old.is_none() && !is_listed {
+        } else if is_created && claim.is_written_only_by_kubernetes && claim.origin().is_some() {
             seen.claims.insert(meta.uid.clone());
-            // If a quota rejects a worker, its claim has no pod that could date it. The annotation
-            // comes from the claim template. It is required, because the cache may still have a
-            // StatefulSet that was deleted before a backup was restored.
-            if state::is_deleted_unless_adopted(meta)
-                && let Some(user) = ClaimUser::of_claim(claim)
-                && let workers = set.sibling(&format!("{}-{}", set.name, user.group))
-                && self.stateful_sets.contains_key(&workers)
-                && let Some(created) = meta.creation_timestamp
-            {
-                seen.extend_creation(user, created);
-            }
-        }
-    }
-
-    /// Records until when claims can have been created for a pod. A pod without a controller was
-    /// restored or orphaned, and so says nothing about its claims.
-    pub(super) fn track_claim_user(&mut self, delta: &Delta<Pod>, triggers: &mut Triggers) {
-        if let Some(pod) = &delta.new
-            && pod.meta.controller_of_kind(Kind::StatefulSet).is_some()
-            && let Some(set) = pod.meta.lws_key()
-            && let Some(seen) = self.new_claims.get_mut(&set)
-            && let Some(user) = ClaimUser::of_pod(pod)
-            && let Some(until) = claims_created_until(pod)
-        {
-            seen.ttl_start = None;
-            if seen.extend_creation(user, until) && self.lws(&set).is_none() {
-                triggers.lws.insert(set);
-            }
         }
     }
 
     /// Forgets the sets that have been gone for [`TOMBSTONE_TTL`], counted from the first call
-    /// after their last pod has terminated.
+    /// after their last StatefulSet was deleted.
     pub fn expire_new_claims(&mut self, now: Duration) {
-        let (sets, terminating) = (&self.leader_worker_sets, &self.pods.terminating);
+        let (sets, stateful_sets) = (&self.leader_worker_sets, &self.stateful_sets_by_lws);
         self.new_claims.retain(|set, seen| {
             sets.contains_key(set)
-                || terminating.get(set).next().is_some()
+                || stateful_sets.get(set).next().is_some()
                 || now.saturating_sub(*seen.ttl_start.get_or_insert(now)) <= TOMBSTONE_TTL
         });
-    }
-}
-
-/// Returns the last time at which the StatefulSet can have created a claim for `pod`. It creates
-/// the claims before the pod, and again if they are deleted while the pod has no node.
-fn claims_created_until(pod: &Pod) -> Option<Timestamp> {
-    if pod.node.is_empty() && pod.meta.is_terminating() {
-        pod.meta.deletion_timestamp
-    } else {
-        pod.meta.creation_timestamp
     }
 }

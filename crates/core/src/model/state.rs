@@ -58,7 +58,6 @@
 //! | ControllerRevision | `change-cause` | [`Revision::change_cause`](super::Revision::change_cause) | LWS, DS | LWS, DS, plugin | Shows no description for the revision |
 //! | Claim | `delete-when-scaled` | [`is_deleted_when_scaled`] | LWS | LWS, DS | Keeps the volume claim when the set is scaled down |
 //! | Claim | `delete-when-replaced` | [`is_deleted_when_replaced`] | LWS | DS | Keeps the volume claim after later rollouts |
-//! | Claim | `delete-unless-adopted` | [`is_deleted_unless_adopted`] | group, LWS | LWS | Keeps the volume claim of a rejected worker whose set is gone |
 //! | Claim | `template-labeled` | [`is_template_labeled`] | LWS | LWS | Copies the labels of the volume claim template to the claim |
 //! | LeaderWorkerSet | `group-restart-counts` | [`RestartCounts`] | group, LWS | group, LWS, plugin | If missing, counts 0 restarts. If invalid, reports an error, and recreates no group while `maxGroupRestarts` or `restartBackoff` is set |
 //! | LeaderWorkerSet | `group-restart-charged-leaders` | [`RestartCounts`] | group, LWS | group | May count one restart twice |
@@ -114,13 +113,12 @@ pub use self::group::{
 pub use self::ignored_restarts::IgnoredRestarts;
 pub use self::leaderworkerset::{
     applied_replicas, copy_restoration, encode_applied_replicas, encode_create_retry,
-    encode_deleted_unless_adopted, encode_deleted_when_replaced, encode_deleted_when_scaled,
-    encode_lws_paused, encode_records_placement, encode_restoration, encode_rollout_baseline,
-    encode_rollout_stalled, encode_surge_eviction_replicas, encode_template_labeled,
-    encode_unready_limit, is_deleted_unless_adopted, is_deleted_when_replaced,
-    is_deleted_when_scaled, is_lws_paused, is_rollout_stalled, is_template_labeled,
-    records_placement, restored_generation, rollout_baseline, surge_eviction_replicas,
-    unready_limit,
+    encode_deleted_when_replaced, encode_deleted_when_scaled, encode_lws_paused,
+    encode_records_placement, encode_restoration, encode_rollout_baseline, encode_rollout_stalled,
+    encode_surge_eviction_replicas, encode_template_labeled, encode_unready_limit,
+    is_deleted_when_replaced, is_deleted_when_scaled, is_lws_paused, is_rollout_stalled,
+    is_template_labeled, records_placement, restored_generation, rollout_baseline,
+    surge_eviction_replicas, unready_limit,
 };
 pub use self::pod_template::{
     encode_exclusive_topology, encode_group_size, encode_hash_identity, encode_leader_address,

@@ -1,7 +1,9 @@
 //! PersistentVolumeClaims, of which only the metadata is cached, and their retention policy.
 
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{
+    ManagedFieldsEntry, ObjectMeta, OwnerReference,
+};
 use kube::core::PartialObjectMeta;
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::{ds_label, label};
@@ -9,6 +11,10 @@ use lws_api::packed::Packed;
 
 use super::{Ds, Lws, Meta};
 use crate::model::identity::parse_ordinal;
+
+/// The field managers of the StatefulSet controller in Kubernetes, k3s and MicroK8s. A field
+/// manager is named after the binary. Under another name, no claim counts as new, and all are kept.
+const KUBERNETES_MANAGERS: [&str; 3] = ["kube-controller-manager", "k3s", "kubelite"];
 
 /// A PersistentVolumeClaim that is labeled with the name of a LeaderWorkerSet.
 #[derive(Clone, Debug, PartialEq)]
@@ -18,6 +24,8 @@ pub struct VolumeClaim {
     /// The owner references other than the controller. They are cached because a merge patch
     /// replaces the whole list, and so must include them.
     pub other_owners: Packed<Vec<OwnerReference>>,
+    /// Whether `managedFields` names no writer other than the controllers of Kubernetes.
+    pub is_written_only_by_kubernetes: bool,
 }
 
 impl VolumeClaim {
@@ -25,14 +33,19 @@ impl VolumeClaim {
     pub fn new(meta: &ObjectMeta) -> Self {
         let owners = meta.owner_references.iter().flatten();
         let others = owners.filter(|owner| owner.controller != Some(true));
+        let is_kubernetes = |entry: &ManagedFieldsEntry| {
+            KUBERNETES_MANAGERS.contains(&entry.manager.as_deref().unwrap_or_default())
+        };
+        let writers = meta.managed_fields.as_deref().unwrap_or_default();
         Self {
             meta: Meta::filtered(meta),
+            is_written_only_by_kubernetes: !writers.is_empty() && writers.iter().all(is_kubernetes),
             other_owners: Packed::new(&others.cloned().collect()),
         }
     }
 
     /// Returns whether the claim is labeled like those of the leader StatefulSet.
-    pub(crate) fn is_for_leader(&self) -> bool {
+    fn is_for_leader(&self) -> bool {
         self.meta.label(label::WORKER_INDEX) == "0"
     }
 

@@ -4,7 +4,7 @@ use k8s_openapi::api::apps::v1::{StatefulSet, StatefulSetOrdinals, StatefulSetSp
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::{label, role};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::claims::add_claims;
 use super::pod_template::TemplatePatch;
@@ -12,8 +12,7 @@ use super::{
     StringMap, group_size, inherit, int32, lws_labels, match_labels, owned_metadata,
     set_spec_field, string_map, to_json,
 };
-use crate::model::json::list_at_mut;
-use crate::model::{Kind, Lws, Pod, PodGroupRef, RetentionPolicy, state};
+use crate::model::{Kind, Lws, Pod, PodGroupRef, state};
 
 /// The domain of the annotations that ask Reloader to restart a workload.
 const RELOADER_DOMAIN: &str = "reloader.stakater.com/";
@@ -74,16 +73,6 @@ pub fn worker_sts(group: &WorkerSts<'_>) -> Value {
         &group.spec.leader_worker_template,
         &lws.key().namespace,
     );
-    // The StatefulSet can outlive its set, and create claims that nothing would delete. The leader
-    // StatefulSet gets no annotation, because upstream could not update it after a switch back.
-    // Test: `only_claims_that_go_with_their_set_are_annotated`.
-    if RetentionPolicy::new(group.spec).when_deleted && RetentionPolicy::new(&lws.spec).when_deleted
-    {
-        let (key, value) = state::encode_deleted_unless_adopted();
-        for claim in list_at_mut(&mut sts, "/spec/volumeClaimTemplates") {
-            json_patch::merge(claim, &json!({"metadata": {"annotations": {key: value}}}));
-        }
-    }
     sts
 }
 

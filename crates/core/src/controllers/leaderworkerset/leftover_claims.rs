@@ -31,7 +31,7 @@ impl LeftoverClaims {
         }
         let claims = cache
             .claims_of(set)
-            .filter(|claim| cache.is_deleted_unless_adopted(claim));
+            .filter(|claim| cache.is_new_claim(claim));
         let claims = Vec::from_iter(claims.cloned());
         let set = set.clone();
         (!claims.is_empty()).then_some(Self { set, claims })
@@ -64,17 +64,19 @@ mod tests {
 
     use super::*;
     use crate::model::Lws;
-    use crate::testing::{CacheExt, NOW, leader, leader_claim, leader_sts, lws};
+    use crate::testing::{CacheExt, leader_claim, leader_sts, lws};
 
     #[test]
     fn only_a_new_ownerless_claim_of_a_set_that_is_gone_is_deleted() {
-        let claim = || leader_claim("demo").created_at(NOW);
+        let creator = json!({"managedFields": [{"manager": "kube-controller-manager"}]});
+        let claim = || leader_claim("demo").metadata(creator.clone());
         let owned = claim().controlled_by("StatefulSet", "db", "db-uid");
         let policy = json!({"persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Delete"}});
         let set = lws("demo").spec(json!({"leaderWorkerTemplate": policy}));
         let set = set.build();
         for (case, claim, is_deleted) in [
             ("left over", claim(), true),
+            ("restored", leader_claim("demo"), false),
             ("has an owner", owned, false),
             ("set exists", claim(), false),
             ("StatefulSet exists", claim(), false),
@@ -82,8 +84,6 @@ mod tests {
             let mut cache = Cache::default();
             cache.put(set.clone());
             cache.put(claim);
-            let pod = leader("demo", 0).controlled_by("StatefulSet", "demo", "demo-sts");
-            cache.put(pod.created_at(NOW));
             if case != "set exists" {
                 cache.relist::<Lws>([]);
             }

@@ -137,16 +137,6 @@ pub fn encode_deleted_when_replaced(set: &Meta) -> Annotation {
     (annotation::DELETE_WHEN_REPLACED, set.uid.to_string())
 }
 
-/// Returns whether a volume claim was created under `whenDeleted: Delete`, and no set has seen it.
-pub fn is_deleted_unless_adopted(claim: &Meta) -> bool {
-    claim.annotation(annotation::DELETE_UNLESS_ADOPTED) == "true"
-}
-
-/// Encodes the annotation of a claim template that shows a claim to be new.
-pub fn encode_deleted_unless_adopted() -> Annotation {
-    (annotation::DELETE_UNLESS_ADOPTED, "true".to_owned())
-}
-
 /// Returns whether lws has copied the labels of a volume claim template to this claim. As in a
 /// StatefulSet, the labels are copied only once, so users can change them afterwards.
 pub fn is_template_labeled(claim: &Meta) -> bool {

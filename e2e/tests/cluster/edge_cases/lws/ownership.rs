@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use kube::error::Error;
-use lws_api::names::{annotation, ds_label};
+use lws_api::names::ds_label;
 use lws_e2e::{
     DsBuilder, Kind, LwsBuilder, NamespaceState, Object, TestContext, on_shared_cluster,
     unrelated_workload, wait_for,
@@ -140,69 +140,73 @@ fn with_deleted_claims(replicas: i64, size: i64) -> LwsBuilder {
     }))
 }
 
+const LEADERS: [&str; 2] = ["demo-0", "demo-1"];
+
+/// Creates two groups of three pods with claims. No claim is ever bound, so only the [`LEADERS`]
+/// run, which bypass the scheduler.
+async fn create_with_pending_workers(ctx: &TestContext) -> Result<()> {
+    ctx.wait_for_garbage_collector().await?;
+    let node = format!("{}-node", ctx.namespace());
+    ctx.add_node(&node, json!({"type": "kwok"})).await?;
+    let leader = json!({"spec": {"nodeName": node, "tolerations": [{"operator": "Exists"}]}});
+    let lws = with_deleted_claims(2, 3)
+        .default_leader_template()
+        .group(json!({"leaderTemplate": leader}));
+    ctx.create(lws).await?;
+    ctx.wait_for_pods("demo", 6).await.map(drop)
+}
+
 #[tokio::test]
 async fn deletion_of_a_set_with_pending_workers_leaves_no_claim() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        ctx.wait_for_garbage_collector().await?;
-        let node = format!("{}-node", ctx.namespace());
-        ctx.add_node(&node, json!({"type": "kwok"})).await?;
-        // No claim is ever bound, so only the leaders run, which bypass the scheduler.
-        let leader = json!({"spec": {"nodeName": node, "tolerations": [{"operator": "Exists"}]}});
-        let lws = with_deleted_claims(2, 3)
-            .default_leader_template()
-            .group(json!({"leaderTemplate": leader}));
-        ctx.create(lws).await?;
-        ctx.wait_for_pods("demo", 6).await?;
+        create_with_pending_workers(ctx).await?;
         let first = owned_claims(ctx, 6).await?;
 
         // While its leader stops, a worker StatefulSet creates the claims of its pending pods again.
-        let leaders = ["demo-0", "demo-1"];
-        ctx.block_termination(&leaders).await?;
+        ctx.block_termination(&LEADERS).await?;
         ctx.delete(Kind::Lws, "demo").await?;
         wait_for("a claim is created again", async || {
             let is_new = |it: &Value| !first.values().any(|uid| *uid == it["metadata"]["uid"]);
             Ok(list(ctx, "pvc").await?.iter().any(is_new))
         })
         .await?;
-        ctx.finish_termination(&leaders).await?;
+        ctx.finish_termination(&LEADERS).await?;
         ctx.wait_for_deletion("demo").await?;
         owned_claims(ctx, 0).await.map(drop)
     })
     .await
 }
 
-/// The backup has the claims as the StatefulSets created them, before their set adopted them.
 #[tokio::test]
-async fn claim_that_is_restored_right_after_the_deletion_stays() -> Result<()> {
+async fn claim_that_is_restored_during_the_deletion_stays() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        ctx.wait_for_garbage_collector().await?;
-        ctx.create(with_deleted_claims(1, 2)).await?;
-        owned_claims(ctx, 2).await?;
-        let backup = list(ctx, "pvc").await?;
-        ctx.delete(Kind::Lws, "demo").await?;
-        ctx.wait_for_deletion("demo").await?;
-        owned_claims(ctx, 0).await?;
+        create_with_pending_workers(ctx).await?;
+        owned_claims(ctx, 6).await?;
+        let claim = "data-demo-0-1";
+        let arguments = ["get", "pvc", claim, "-ojson", "--show-managed-fields"];
+        let mut backup: Value = serde_json::from_str(&ctx.kubectl(&arguments).await?)?;
+        let unset = json!({"ownerReferences": null, "resourceVersion": null, "uid": null});
+        json_patch::merge(&mut backup["metadata"], &unset);
 
-        // Timestamps have whole seconds.
-        sleep(Duration::from_secs(1)).await;
-        for claim in backup {
-            let metadata = json!({
-                "name": claim["metadata"]["name"],
-                "labels": claim["metadata"]["labels"],
-                "annotations": {annotation::DELETE_UNLESS_ADOPTED: "true"},
-            });
-            let claim = json!({
-                "apiVersion": "v1", "kind": "PersistentVolumeClaim",
-                "metadata": metadata, "spec": claim["spec"],
-            });
+        ctx.block_termination(&LEADERS).await?;
+        ctx.delete(Kind::Lws, "demo").await?;
+        // The StatefulSet can be the first to create the claim again.
+        wait_for("the claim is restored", async || {
+            ctx.kubectl(&["delete", "pvc", claim, "--ignore-not-found"])
+                .await?;
             let arguments = ["-n", ctx.namespace(), "create", "-f-"];
             let target = ctx.env().target();
-            target.kubectl_with(&arguments, &claim.to_string())?;
-        }
+            Ok(target.kubectl_with(&arguments, &backup.to_string()).is_ok())
+        })
+        .await?;
+        ctx.finish_termination(&LEADERS).await?;
+        ctx.wait_for_deletion("demo").await?;
         sleep(Duration::from_secs(5)).await;
-        let restored = list(ctx, "pvc").await?;
+        let kept = list(ctx, "pvc").await?;
         let is_intact = |it: &&Value| it["metadata"]["deletionTimestamp"].is_null();
-        assert_eq!(restored.iter().filter(is_intact).count(), 2);
+        let names = kept.iter().filter(is_intact);
+        let names = Vec::from_iter(names.map(|it| &it["metadata"]["name"]));
+        assert_eq!(names, [claim]);
         Ok(())
     })
     .await
@@ -210,7 +214,9 @@ async fn claim_that_is_restored_right_after_the_deletion_stays() -> Result<()> {
 
 #[tokio::test]
 async fn deletion_of_a_set_that_is_being_created_leaves_no_claim() -> Result<()> {
-    let scenario = async |ctx: &TestContext, kind: Kind| {
+    let scenario = async |ctx: &TestContext, (kind, pod_quota): (Kind, u32)| {
+        let hard = format!("--hard=pods={pod_quota}");
+        ctx.kubectl(&["create", "quota", "pods", &hard]).await?;
         let lws = with_deleted_claims(100, 1);
         if kind == Kind::Lws {
             ctx.create(lws).await?;
@@ -236,8 +242,9 @@ async fn deletion_of_a_set_that_is_being_created_leaves_no_claim() -> Result<()>
     };
     on_shared_cluster(async |ctx| {
         ctx.wait_for_garbage_collector().await?;
-        ctx.for_every_case(1, [Kind::Lws, Kind::DisaggregatedSet], scenario)
-            .await
+        let kinds = [Kind::Lws, Kind::DisaggregatedSet];
+        let cases = kinds.into_iter().flat_map(|kind| [(kind, 100), (kind, 0)]);
+        ctx.for_every_case(1, cases, scenario).await
     })
     .await
 }

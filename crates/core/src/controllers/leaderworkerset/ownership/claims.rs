@@ -14,7 +14,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use lws_api::names::{annotation, ds_label, label};
+use lws_api::names::{ds_label, label};
 use lws_api::template::ClaimTemplate;
 use serde_json::{Value, json};
 
@@ -132,9 +132,9 @@ fn assess(
         policy.when_scaled && (is_annotated || i64::from(group) < i64::from(with_surge));
     let controller = meta.controller_ref.as_ref().map(|owner| &owner.uid);
     // Do not adopt an ownerless claim whose group index is beyond the replicas. It may be left from
-    // an earlier LWS. The exception is a new claim, whose annotation shows that no LWS has used it.
+    // an earlier LWS. The exception is a claim that a StatefulSet has just created.
     // Test: `adopts_and_deletes_only_claims_that_this_lws_used`.
-    let is_new = state::is_deleted_unless_adopted(meta);
+    let is_new = snapshot.new_claims.contains(&meta.uid);
     if controller.is_none() && !is_annotated && !is_new && i64::from(group) >= i64::from(with_surge)
     {
         return None;
@@ -143,10 +143,7 @@ fn assess(
         Some(uid) => policy.when_deleted && *uid == policy_owner.uid,
         None => !policy.when_deleted,
     };
-    if has_desired_owner
-        && is_annotated == should_annotate
-        && !is_new
-        && pending_labels(lws, claim).is_empty()
+    if has_desired_owner && is_annotated == should_annotate && pending_labels(lws, claim).is_empty()
     {
         return None;
     }
@@ -187,9 +184,6 @@ fn update(lws: &Lws, retention: &Retention, claim: &VolumeClaim, should_annotate
     // In a merge patch, null removes the annotation.
     let annotation = if should_annotate { Some(value) } else { None };
     let mut annotations = BTreeMap::from([(key, annotation)]);
-    if state::is_deleted_unless_adopted(&claim.meta) {
-        annotations.insert(annotation::DELETE_UNLESS_ADOPTED, None);
-    }
     // Annotate a claim only when it is adopted, so that a user can remove the annotation to keep it.
     // Test: `rollouts_keep_only_the_claims_of_the_previous_revision`.
     let is_adopted =

@@ -1,5 +1,6 @@
 //! LwsSnapshot fixtures for a LeaderWorkerSet (LWS), and a reconcile against stubbed API responses.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -62,6 +63,7 @@ pub(crate) fn without_children(lws: Lws) -> LwsSnapshot {
         awaited_domains: Default::default(),
         service: None,
         claims: Vec::new(),
+        new_claims: BTreeSet::new(),
         retention: None,
         pdbs: None,
         surge_evictions: Default::default(),

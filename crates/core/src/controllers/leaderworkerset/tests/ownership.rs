@@ -328,50 +328,13 @@ fn adopts_and_deletes_only_claims_that_this_lws_used() {
 }
 
 #[test]
-fn set_removes_the_annotation_that_lets_lws_delete_a_claim_without_a_set() {
-    let is_new = json!({"metadata": {"annotations": {annotation::DELETE_UNLESS_ADOPTED: "true"}}});
-    let retain = json!({"spec": {"leaderWorkerTemplate": {
-        "volumeClaimTemplates": [{"metadata": {"name": "data"}}],
-    }}});
-    for lws in [lws_with_claim("1Gi"), crate::testing::demo_with(retain)] {
-        // Group 2 is beyond the replicas.
-        for index in ["1", "2"] {
-            let claim = merged(
-                labeled(&format!("data-demo-{index}-1"), index),
-                is_new.clone(),
-            );
-            let step = step_in(cache_with(lws.clone()), Kind::PersistentVolumeClaim, &claim);
-            let patch = step.unwrap().body();
-            let annotation =
-                patch["metadata"]["annotations"].get(annotation::DELETE_UNLESS_ADOPTED);
-            assert_eq!(annotation, Some(&Value::Null), "{index}");
-        }
-    }
-}
-
-#[test]
-fn only_claims_that_go_with_their_set_are_annotated() {
-    let with_rule = |rule: &str| {
-        crate::testing::demo_with(json!({"spec": {"leaderWorkerTemplate": {
-            "volumeClaimTemplates": [{"metadata": {"name": "data"}}],
-            "persistentVolumeClaimRetentionPolicy": {"whenDeleted": rule},
-        }}}))
-    };
-    for (of_revision, of_spec, is_annotated) in [
-        ("Delete", "Delete", true),
-        ("Delete", "Retain", false),
-        ("Retain", "Delete", false),
-    ] {
-        let sts = worker_sts(&WorkerSts {
-            lws: &with_rule(of_spec),
-            spec: &with_rule(of_revision).spec,
-            leader: &leader_of("0", "r"),
-            topology: None,
-            pod_group: None,
-        });
-        let annotations = &sts["spec"]["volumeClaimTemplates"][0]["metadata"]["annotations"];
-        let found = annotations[annotation::DELETE_UNLESS_ADOPTED] == "true";
-        assert_eq!(found, is_annotated, "{of_revision} {of_spec}");
+fn claim_beyond_the_replicas_is_adopted_only_if_a_stateful_set_has_just_created_it() {
+    for (creator, is_adopted) in [("kube-controller-manager", true), ("velero", false)] {
+        let created = json!({"metadata": {"managedFields": [{"manager": creator}]}});
+        let claim = merged(labeled("data-demo-2-1", "2"), created);
+        let cache = cache_with(lws_with_claim("1Gi"));
+        let step = step_in(cache, Kind::PersistentVolumeClaim, &claim);
+        assert_eq!(step.is_some(), is_adopted, "{creator}");
     }
 }
 
