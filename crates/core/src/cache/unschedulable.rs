@@ -54,9 +54,19 @@ impl Cache {
             return;
         }
         for pod in delta.versions() {
-            if let Some(lws) = pod.meta.lws_key().and_then(|key| self.lws(&key))
-                && (pod.is_unschedulable() || self.may_lack_capacity(lws))
+            let Some(lws) = pod.meta.lws_key().and_then(|key| self.lws(&key)) else {
+                continue;
+            };
+            // While another revision lacks capacity, a group's time to load counts from when its
+            // last pod is scheduled.
+            // Test: `fix_waits_for_a_hang_as_long_as_for_a_load`.
+            if has_placement_changed
+                && lws.replacement_wait().is_some()
+                && self.peers_of(lws).any(|it| self.may_lack_capacity(it))
             {
+                triggers.lws.insert(lws.key().clone());
+            }
+            if pod.is_unschedulable() || self.may_lack_capacity(lws) {
                 triggers.lws.insert(lws.key().clone());
                 self.trigger_waiting_peers(lws, triggers);
                 if has_placement_changed {

@@ -26,7 +26,9 @@ mod stable;
 use std::time::Duration;
 
 pub use self::outage::FailedRevision;
-pub(crate) use self::outage::{copy_of, old_revision_keeps_nodes_until, serving_copies};
+pub(crate) use self::outage::{
+    copy_of, new_revision_waits_during_outage, old_revision_keeps_nodes_until, serving_copies,
+};
 pub use self::pool::{Pool, competing_peers, selects_no_node};
 pub use self::precedence::{CapacityDemand, NonServingGroup, cannot_serve};
 pub use self::shortage::{Lack, Shortage, Shortages, UnscheduledRole};

@@ -256,6 +256,37 @@ fn groups_that_serve_nothing() -> Vec<Scenario> {
             experiment.has_quota = seed % 8 >= 4;
             serves_after_at_most(DEADLINE + seconds_to_take_over(&experiment), experiment)
         }),
+        scenario("fix_waits_for_a_hang_as_long_as_for_a_load", |seed| {
+            let mut experiment = fails_at_every_start(seed, ImageFault::Hangs);
+            // The fix comes soon after the hang began, or for some seeds waits before it.
+            experiment.events[2].0 = 10 + 7 * seed;
+            if seed % 16 >= 8 {
+                experiment.events.swap(1, 2);
+            }
+            experiment.has_quota = seed % 8 >= 4;
+            let wait = experiment.wait().unwrap();
+            serves_after_at_most(wait + seconds_to_take_over(&experiment), experiment)
+        }),
+        // Both revisions look hung, and must not keep taking each other's capacity.
+        scenario("load_that_outlasts_the_wait_finishes", |seed| {
+            const SHORT_WAIT: u64 = LOAD_SECONDS / 2;
+            let replicas: &[i64] = if seed % 4 < 2 { &[1] } else { &[1, 1] };
+            let mut events = [(10, Rollout("v2")), (30, CrashOn(0))];
+            if seed % 16 >= 8 {
+                events.reverse();
+            }
+            let mut experiment = recommended(plain(seed, replicas, 0, &events));
+            experiment.policies["disruptionPolicy"]["waitForReplacementSeconds"] =
+                json!(SHORT_WAIT);
+            experiment.warm_load_seconds = LOAD_SECONDS;
+            experiment.has_quota = seed % 8 >= 4;
+            experiment.with_policies().check(move |world: &World| {
+                let outcome = Outcome::of(world, &experiment);
+                ensure(!outcome.ends_down, "the model stays down")?;
+                let limit = 2 * SHORT_WAIT + seconds_to_take_over(&experiment);
+                at_most("seconds down", outcome.down_seconds, limit)
+            })
+        }),
         scenario("old_role_gets_its_nodes_back_without_policies", |seed| {
             let (replicas, image) = [([1, 1], "v2"), ([1, 2], MISTYPED)][seed as usize / 2 % 2];
             let events = [(10, Rollout(image)), (100 + 17 * seed, CrashOn(0))];

@@ -460,6 +460,20 @@ async fn fix_gets_the_nodes_of_a_revision_that_never_served() -> Result<()> {
     .await
 }
 
+#[tokio::test]
+async fn fix_gets_the_nodes_of_a_group_that_hangs() -> Result<()> {
+    play(BOTH, &[()], async |model, ()| {
+        let leader = model.start(0).await?;
+        model.old.set(Start::Hangs);
+        model.inject(Fault::Crash, &leader).await?;
+        model.apply(NEW).await?;
+        model
+            .wait_for("the fix serves", |it| model.serves(it, NEW))
+            .await
+    })
+    .await
+}
+
 /// The variant is the image that returns, after the new revision has failed too.
 #[tokio::test]
 async fn model_serves_once_either_missing_image_is_back() -> Result<()> {

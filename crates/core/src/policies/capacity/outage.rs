@@ -40,6 +40,26 @@ impl FailedRevision {
     }
 }
 
+/// Returns whether a new revision lacks nodes or quota while no copy of the model serves. A revision
+/// is new if it has never been available. Returns false if a new revision is failing.
+pub(crate) fn new_revision_waits_during_outage(lws: &Lws, cache: &Cache) -> bool {
+    let new_revisions = || {
+        let others = cache.peers_of(lws);
+        let others = others.filter(|it| it.key() == lws.key() || copy_of(it).1 != copy_of(lws).1);
+        others.filter_map(|set| {
+            let key = cache.leader_workload(set)?.label(label::REVISION);
+            (!set.was_ever_available(key)).then_some((set, key))
+        })
+    };
+    let lacks_capacity = |(set, key): (&Lws, &str)| {
+        let mut pending = cache.unschedulable_groups(set);
+        set.exceeds_quota() || pending.any(|it| it.meta.label(label::REVISION) == key)
+    };
+    is_down(lws, cache)
+        && new_revisions().any(lacks_capacity)
+        && !new_revisions().any(|(set, key)| set.is_failing(key))
+}
+
 /// Returns until when an old revision keeps the nodes on which its containers cannot be pulled or
 /// created, although a failing new revision waits for them. Returns `None` unless there is such a
 /// revision, and no copy of the model serves.

@@ -96,13 +96,17 @@ fn observed_with(set: Builder<Lws>, workload: Builder<StatefulSet>, groups: &str
 }
 
 fn is_new_failing(snapshot: &LwsSnapshot, second: i64) -> bool {
+    is_failing("new", snapshot, second)
+}
+
+fn is_failing(revision: &str, snapshot: &LwsSnapshot, second: i64) -> bool {
     let failing = snapshot.starts.failing_revisions(
         &snapshot.lws,
         "new",
         &snapshot.failures,
         &Timers::new(at(second)),
     );
-    failing.iter().any(|it| it.revision == "new")
+    failing.iter().any(|it| it.revision == revision)
 }
 
 #[test]
@@ -122,6 +126,30 @@ fn slow_load_is_failing_only_while_an_old_group_needs_its_capacity() {
             expected,
             "{groups} {second}"
         );
+    }
+}
+
+#[test]
+fn old_group_is_hung_only_while_nothing_serves_and_a_new_group_needs_its_capacity() {
+    let failing = json!([entry("new", "CrashLoop", 0)]);
+    for (failing, groups, second, expected) in [
+        (json!([]), "old:loading new:unschedulable", 99, false),
+        (json!([]), "old:loading new:unschedulable", 100, true),
+        (json!([]), "old:busy@-500 new:unschedulable", 99, false),
+        (json!([]), "old:busy@-500 new:unschedulable", 100, true),
+        (json!([]), "old:loading", 800, false),
+        (json!([]), "old:loading new:loading", 800, false),
+        (
+            json!([]),
+            "old:loading other:ready new:unschedulable",
+            800,
+            false,
+        ),
+        (failing, "old:loading new:unschedulable", 800, false),
+    ] {
+        let snapshot = observed(set(failing), groups);
+        let is_hung = is_failing("old", &snapshot, second);
+        assert_eq!(is_hung, expected, "{groups} {second}");
     }
 }
 
