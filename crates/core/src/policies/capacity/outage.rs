@@ -40,8 +40,8 @@ impl FailedRevision {
     }
 }
 
-/// Returns whether a new revision lacks nodes or quota while no copy of the model serves. A revision
-/// is new if it has never been available. Returns false if a new revision is failing.
+/// Returns whether a new revision lacks nodes or quota while no copy of the model serves. A
+/// revision is new if it has never been available. Returns false if a new revision is failing.
 pub(crate) fn new_revision_waits_during_outage(lws: &Lws, cache: &Cache) -> bool {
     let new_revisions = || {
         let others = cache.peers_of(lws);
