@@ -168,32 +168,43 @@ spec:
   scope: Namespaced
   versions:
   - additionalPrinterColumns:
-    - jsonPath: .status.readyReplicas
-      name: Ready
+    - jsonPath: .spec.slices
+      name: Slices
       type: integer
-    - jsonPath: .status.desiredReplicas
-      name: Desired
+    - jsonPath: .status.updatedSlices
+      name: Updated
       type: integer
-    - jsonPath: .status.updatedReplicas
-      name: Up-to-date
+    - jsonPath: .status.updatingSlices
+      name: Updating
       type: integer
+    - jsonPath: .status.conditions[?(@.type=="Available")].status
+      name: Available
+      type: string
     - jsonPath: .status.roleSummary
       name: Roles
       type: string
     - jsonPath: .status.state
       name: Status
       type: string
+    - jsonPath: .status.targetRevision
+      name: Revision
+      priority: 1
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
-    - jsonPath: .spec.slices
-      name: Slices
+    - jsonPath: .status.readyReplicas
+      name: Ready
       priority: 1
       type: integer
-    - jsonPath: .status.conditions[?(@.type=="Available")].status
-      name: Available
+    - jsonPath: .status.desiredReplicas
+      name: Desired
       priority: 1
-      type: string
+      type: integer
+    - jsonPath: .status.updatedReplicas
+      name: Up-to-date
+      priority: 1
+      type: integer
     - jsonPath: .status.conditions[?(@.type=="Progressing")].status
       name: Progressing
       priority: 1
@@ -225,11 +236,8 @@ spec:
                 anyOf:
                 - type: integer
                 - type: string
-                description: 'Number of slices (copies of all roles) that a rollout
-                  updates at a time (alpha extension): a number, or a percentage of
-                  slices (rounded down, at least 1). By default, all slices update
-                  at once, but one keeps serving if maxUnavailable lets a rollout
-                  stop all groups of a role.'
+                description: Deprecated name of rolloutStrategy.maxConcurrentSlices,
+                  which takes precedence (alpha extension).
                 x-kubernetes-int-or-string: true
               minReadySeconds:
                 description: Seconds that all pods of a group must be ready before
@@ -3796,7 +3804,6 @@ spec:
                                           azureDisk:
                                             properties:
                                               cachingMode:
-                                                default: ReadWrite
                                                 type: string
                                               diskName:
                                                 type: string
@@ -3806,7 +3813,6 @@ spec:
                                                 default: ext4
                                                 type: string
                                               kind:
-                                                default: Shared
                                                 type: string
                                               readOnly:
                                                 default: false
@@ -8119,7 +8125,6 @@ spec:
                                           azureDisk:
                                             properties:
                                               cachingMode:
-                                                default: ReadWrite
                                                 type: string
                                               diskName:
                                                 type: string
@@ -8129,7 +8134,6 @@ spec:
                                                 default: ext4
                                                 type: string
                                               kind:
-                                                default: Shared
                                                 type: string
                                               readOnly:
                                                 default: false
@@ -8983,7 +8987,6 @@ spec:
                           description: DNS names of the pods.
                           properties:
                             subdomainPolicy:
-                              default: Shared
                               description: Shared creates one headless Service for
                                 all groups. UniquePerReplica creates one per group.
                               enum:
@@ -9523,6 +9526,40 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
+              rolloutStrategy:
+                description: Limits the slices that a rollout updates at a time, and
+                  the share of a canary.
+                properties:
+                  canary:
+                    description: 'Share of the set that may run new templates. lws
+                      does not start or advance a canary: while percent is below 100,
+                      the rollout stays where it is.'
+                    properties:
+                      dimension:
+                        description: 'What percent counts: the Groups of each role
+                          (if unset), or whole Slices.'
+                        enum:
+                        - Groups
+                        - Slices
+                        type: string
+                      percent:
+                        description: Percentage of the groups or slices. If unset,
+                          it is 100, which is an ordinary rollout.
+                        format: int32
+                        maximum: 100
+                        minimum: 0
+                        type: integer
+                    type: object
+                  maxConcurrentSlices:
+                    anyOf:
+                    - type: integer
+                    - type: string
+                    description: 'Number of slices that a rollout updates at a time:
+                      a number, or a percentage of slices (rounded down, at least
+                      1). By default, all slices update at once, but one keeps serving
+                      if maxUnavailable lets a rollout stop all groups of a role.'
+                    x-kubernetes-int-or-string: true
+                type: object
               scalingPolicy:
                 description: Determines when a change of a replica count takes effect.
                 properties:
@@ -9539,9 +9576,9 @@ spec:
                   scaleUpDuringRollout:
                     default: Deferred
                     description: Determines when a scale-up during a rollout adds
-                      its groups (alpha, newer than upstream v1.0.0). Deferred (default)
-                      adds them gradually, as updated groups become ready. Immediate
-                      adds them at once, with the new templates.
+                      its groups. Deferred (default) adds them gradually, as updated
+                      groups become ready. Immediate adds them at once, with the new
+                      templates.
                     enum:
                     - Deferred
                     - Immediate
@@ -9549,12 +9586,12 @@ spec:
                   subRoleScaleDelaySeconds:
                     default: 2
                     description: Seconds for which replica changes of a role's sub-roles
-                      are collected and then applied together (alpha, newer than upstream
-                      v1.0.0). If one sub-role shrinks and another grows in that time,
-                      groups move between them without a restart. Applies to roles
-                      with several sub-roles, at least one of them External. Does
-                      not apply during a rollout, or when a sub-role is scaled up
-                      from 0. Defaults to 2; 0 disables the delay.
+                      are collected and then applied together. If one sub-role shrinks
+                      and another grows in that time, groups move between them without
+                      a restart. Applies to roles with several sub-roles, at least
+                      one of them External. Does not apply during a rollout, or when
+                      a sub-role is scaled up from 0. Defaults to 2; 0 disables the
+                      delay.
                     format: int32
                     maximum: 60
                     minimum: 0
@@ -9594,11 +9631,45 @@ spec:
                 maxItems: 100
                 type: array
                 x-kubernetes-list-type: atomic
+              canary:
+                description: Present while a canary keeps an old revision running.
+                properties:
+                  baselineRevisions:
+                    description: Revisions that the canary keeps running beside the
+                      target revision.
+                    items:
+                      type: string
+                    type: array
+                    x-kubernetes-list-type: set
+                  dimension:
+                    description: What percent counts.
+                    enum:
+                    - Groups
+                    - Slices
+                    type: string
+                  percent:
+                    description: Percentage that the spec requests.
+                    format: int32
+                    maximum: 2147483647
+                    type: integer
+                  settled:
+                    description: Whether the requested share has been reached. lws
+                      always reports false.
+                    type: boolean
+                  targetRevision:
+                    description: Revision of the templates in the spec.
+                    type: string
+                required:
+                - dimension
+                - percent
+                - settled
+                - targetRevision
+                type: object
               conditions:
                 description: Conditions of type Available, Progressing, SubRolesAssigned,
-                  MinimumReplicasAvailable (newer than upstream v1.0.0), Reconciling,
-                  Stalled, Paused, ReplicaFailure, DisruptionProtected, SurgeEviction,
-                  NodeLost, PodsFailing, PodsStuck, RecreationDelayed and UnsupportedFields.
+                  MinimumReplicasAvailable, Reconciling, Stalled, Paused, ReplicaFailure,
+                  DisruptionProtected, SurgeEviction, NodeLost, PodsFailing, PodsStuck,
+                  RecreationDelayed and UnsupportedFields.
                 items:
                   properties:
                     lastTransitionTime:
@@ -9768,10 +9839,10 @@ spec:
                   description: Status of one role.
                   properties:
                     availableReplicas:
-                      description: Number of groups that have been ready for minReadySeconds
-                        (newer than upstream v1.0.0). A group counts only if every
-                        other role and sub-role also has a ready group in the same
-                        slice and revision. Those scaled to 0 are exempt.
+                      description: Number of groups that have been ready for minReadySeconds.
+                        A group counts only if every other role and sub-role also
+                        has a ready group in the same slice and revision. Those scaled
+                        to 0 are exempt.
                       format: int32
                       maximum: 2147483647
                       type: integer
@@ -9785,8 +9856,8 @@ spec:
                     minAvailableReplicas:
                       description: 'Available groups that the MinimumReplicasAvailable
                         condition requires: the desired groups minus the rollout''s
-                        maxUnavailable, across all slices (newer than upstream v1.0.0).
-                        Absent if desiredReplicas is absent.'
+                        maxUnavailable, across all slices. Absent if desiredReplicas
+                        is absent.'
                       format: int32
                       maximum: 2147483647
                       type: integer
@@ -9810,10 +9881,9 @@ spec:
                         properties:
                           availableReplicas:
                             description: Number of groups that have been ready for
-                              minReadySeconds (newer than upstream v1.0.0). A group
-                              counts only if every other role and sub-role also has
-                              a ready group in the same slice and revision. Those
-                              scaled to 0 are exempt.
+                              minReadySeconds. A group counts only if every other
+                              role and sub-role also has a ready group in the same
+                              slice and revision. Those scaled to 0 are exempt.
                             format: int32
                             maximum: 2147483647
                             type: integer
@@ -9827,8 +9897,8 @@ spec:
                           minAvailableReplicas:
                             description: 'Available groups that the MinimumReplicasAvailable
                               condition requires: the desired groups minus the rollout''s
-                              maxUnavailable, across all slices (newer than upstream
-                              v1.0.0). Absent if desiredReplicas is absent.'
+                              maxUnavailable, across all slices. Absent if desiredReplicas
+                              is absent.'
                             format: int32
                             maximum: 2147483647
                             type: integer
@@ -9920,10 +9990,26 @@ spec:
                   RollingOut or NotServing (alpha extension). It is for display, so
                   automation should read the conditions.
                 type: string
+              targetRevision:
+                description: Revision of the templates in the spec, as in the revision
+                  label of its LeaderWorkerSets.
+                type: string
               updatedReplicas:
                 default: 0
                 description: Number of groups of all roles that use the templates
                   in the spec (alpha extension).
+                format: int32
+                maximum: 2147483647
+                type: integer
+              updatedSlices:
+                description: Number of slices that have all roles of the target revision
+                  and no other revision, ready or not.
+                format: int32
+                maximum: 2147483647
+                type: integer
+              updatingSlices:
+                description: Number of slices in which a rollout has begun and an
+                  old revision remains.
                 format: int32
                 maximum: 2147483647
                 type: integer
@@ -13459,7 +13545,6 @@ spec:
                                 azureDisk:
                                   properties:
                                     cachingMode:
-                                      default: ReadWrite
                                       type: string
                                     diskName:
                                       type: string
@@ -13469,7 +13554,6 @@ spec:
                                       default: ext4
                                       type: string
                                     kind:
-                                      default: Shared
                                       type: string
                                     readOnly:
                                       default: false
@@ -17778,7 +17862,6 @@ spec:
                                 azureDisk:
                                   properties:
                                     cachingMode:
-                                      default: ReadWrite
                                       type: string
                                     diskName:
                                       type: string
@@ -17788,7 +17871,6 @@ spec:
                                       default: ext4
                                       type: string
                                     kind:
-                                      default: Shared
                                       type: string
                                     readOnly:
                                       default: false
@@ -18641,7 +18723,6 @@ spec:
                 description: DNS names of the pods.
                 properties:
                   subdomainPolicy:
-                    default: Shared
                     description: Shared creates one headless Service for all groups.
                       UniquePerReplica creates one per group.
                     enum:
@@ -20191,6 +20272,22 @@ metadata:
     app.kubernetes.io/instance: lws
     app.kubernetes.io/name: lws
     app.kubernetes.io/version: v1.0.0-lws.2
+  name: lws-metadata-writer
+rules:
+- apiGroups:
+  - leaderworkerset.x-k8s.io
+  resources:
+  - leaderworkersets
+  verbs:
+  - manage-metadata
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  labels:
+    app.kubernetes.io/instance: lws
+    app.kubernetes.io/name: lws
+    app.kubernetes.io/version: v1.0.0-lws.2
   name: lws-metrics-reader
 rules:
 - nonResourceURLs:
@@ -20268,6 +20365,23 @@ roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
   name: lws-manager-role
+subjects:
+- kind: ServiceAccount
+  name: lws-controller-manager
+  namespace: lws-system
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  labels:
+    app.kubernetes.io/instance: lws
+    app.kubernetes.io/name: lws
+    app.kubernetes.io/version: v1.0.0-lws.2
+  name: lws-metadata-writer
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: lws-metadata-writer
 subjects:
 - kind: ServiceAccount
   name: lws-controller-manager
@@ -20460,8 +20574,6 @@ spec:
             drop:
             - ALL
           readOnlyRootFilesystem: true
-          seccompProfile:
-            type: RuntimeDefault
         volumeMounts:
         - mountPath: /controller_manager_config.yaml
           name: manager-config
@@ -20471,6 +20583,8 @@ spec:
           readOnly: true
       securityContext:
         runAsNonRoot: true
+        seccompProfile:
+          type: RuntimeDefault
       serviceAccountName: lws-controller-manager
       terminationGracePeriodSeconds: 10
       volumes:
@@ -20500,6 +20614,198 @@ spec:
       app.kubernetes.io/name: lws
       control-plane: controller-manager
   unhealthyPodEvictionPolicy: AlwaysAllow
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  labels:
+    app.kubernetes.io/instance: lws
+    app.kubernetes.io/name: lws
+    app.kubernetes.io/version: v1.0.0-lws.2
+  name: lws-metadata-protection
+  namespace: lws-system
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups:
+      - ""
+      apiVersions:
+      - '*'
+      operations:
+      - CREATE
+      - UPDATE
+      resources:
+      - bindings
+      - pods
+      - pods/*
+      - services
+      - services/*
+    - apiGroups:
+      - apps
+      apiVersions:
+      - '*'
+      operations:
+      - CREATE
+      - UPDATE
+      resources:
+      - controllerrevisions
+      - controllerrevisions/*
+      - deployments
+      - deployments/*
+      - replicasets
+      - replicasets/*
+      - statefulsets
+      - statefulsets/*
+    - apiGroups:
+      - leaderworkerset.x-k8s.io
+      - disaggregatedset.x-k8s.io
+      - resource.nvidia.com
+      apiVersions:
+      - '*'
+      operations:
+      - CREATE
+      - UPDATE
+      resources:
+      - computedomains
+      - computedomains/*
+      - disaggregatedsetrolescalers
+      - disaggregatedsetrolescalers/*
+      - disaggregatedsets
+      - disaggregatedsets/*
+      - leaderworkersets
+      - leaderworkersets/*
+    - apiGroups:
+      - scheduling.k8s.io
+      - scheduling.volcano.sh
+      apiVersions:
+      - '*'
+      operations:
+      - CREATE
+      - UPDATE
+      resources:
+      - podgroups
+      - podgroups/*
+      - workloads
+      - workloads/*
+  validations:
+  - expression: variables.isCopyOfTemplate || variables.labels[0] == variables.labels[1]
+      || variables.mayManageMetadata
+    message: only controllers may write labels under leaderworkerset.sigs.k8s.io/
+      and disaggregatedset.x-k8s.io/, also in templates; that takes the verb manage-metadata
+      on leaderworkersets
+    reason: Forbidden
+  - expression: variables.isCopyOfTemplate || variables.annotations[0] == variables.annotations[1]
+      || variables.isCopyOfAnnotations || variables.mayManageMetadata
+    message: only controllers may write their annotations under leaderworkerset.sigs.k8s.io/
+      and disaggregatedset.x-k8s.io/, also in templates; that takes the verb manage-metadata
+      on leaderworkersets
+    reason: Forbidden
+  - expression: |-
+      variables.created != 'controllerrevisions' || variables.isCopyOfTemplate || {'spec': dyn(object.?data.orValue({})),
+
+       'template': dyn(object.?data.?spec.orValue({})),
+       'metadata': dyn(object.?data.?spec.?template.orValue({})),
+       'labels': dyn(object.?data.?spec.?template.?metadata.orValue({})),
+       'annotations': dyn(object.?data.?spec.?template.?metadata.orValue({}))
+      }.all(field, parent, type(parent) != map ||
+
+        parent.all(key, key == field || !key.matches('(?i)^' + field + '$')))
+    message: the keys on the path data.spec.template.metadata of a ControllerRevision
+      must be in lower case
+    reason: Forbidden
+  variables:
+  - expression: '["system:serviceaccount:kube-system:statefulset-controller","system:serviceaccount:kube-system:replicaset-controller"]'
+    name: podControllerUsernames
+  - expression: '["system:serviceaccount:kube-system:deployment-controller"]'
+    name: deploymentControllerUsernames
+  - expression: '["system:serviceaccount:kube-system:statefulset-controller"]'
+    name: statefulSetControllerUsernames
+  - expression: '["system:kube-scheduler","system:serviceaccount:volcano-system:volcano-scheduler"]'
+    name: bindingAnnotationUsernames
+  - expression: '[''disaggregatedset.x-k8s.io/auto-compute-domain'', ''disaggregatedset.x-k8s.io/paused'',
+      ''leaderworkerset.sigs.k8s.io/auto-compute-domain'', ''leaderworkerset.sigs.k8s.io/compute-domain-containers'',
+      ''leaderworkerset.sigs.k8s.io/exclusive-topology'', ''leaderworkerset.sigs.k8s.io/experimental-recreate-group-after-start'',
+      ''leaderworkerset.sigs.k8s.io/freeze'', ''leaderworkerset.sigs.k8s.io/overrides'',
+      ''leaderworkerset.sigs.k8s.io/paused'', ''leaderworkerset.sigs.k8s.io/recover'',
+      ''leaderworkerset.sigs.k8s.io/skip-template-dry-run'', ''leaderworkerset.sigs.k8s.io/subgroup-exclusive-topology'',
+      ''leaderworkerset.sigs.k8s.io/undone-version'']'
+    name: userAnnotations
+  - expression: '[''disaggregatedset.x-k8s.io/compute-domain-requested'', ''leaderworkerset.sigs.k8s.io/group-identity'',
+      ''leaderworkerset.sigs.k8s.io/pod-termination-policy'']'
+    name: webhookAnnotations
+  - expression: 'request.resource.resource + (request.?subResource.orValue('''') ==
+      '''' ? '''' : ''/'' + request.subResource)'
+    name: resource
+  - expression: 'request.operation == ''CREATE'' ? variables.resource : '''''
+    name: created
+  - expression: variables.resource in ['leaderworkersets', 'disaggregatedsets']
+    name: isSet
+  - expression: |-
+      [object, oldObject].map(o, o == null ? dyn({}) :
+
+        variables.resource in ['deployments', 'replicasets', 'statefulsets'] ?
+          dyn({'self': dyn(o), 'template': dyn(o.?spec.?template.orValue({}))}) :
+        variables.resource == 'controllerrevisions' ?
+          dyn({'self': dyn(o), 'template': dyn(o.?data.?spec.?template.orValue({}))}) :
+        variables.resource == 'leaderworkersets' ?
+          dyn({'self': dyn(o),
+            'leader': dyn(o.?spec.?leaderWorkerTemplate.?leaderTemplate.orValue({})),
+            'worker': dyn(o.?spec.?leaderWorkerTemplate.?workerTemplate.orValue({}))}) :
+        variables.resource == 'disaggregatedsets' ?
+          dyn(([dyn({'self': dyn(o)})] + o.?spec.?roles.orValue([]).map(r, dyn({
+            r.name + '/role': dyn(r),
+            r.name + '/leader': dyn(r.?spec.?leaderWorkerTemplate.?leaderTemplate.orValue({})),
+            r.name + '/worker': dyn(r.?spec.?leaderWorkerTemplate.?workerTemplate.orValue({}))})))
+            .transformMapEntry(index, entries, entries)) :
+        dyn({'self': dyn(o)}))
+    name: places
+  - expression: |-
+      variables.places.map(places, places
+
+        .transformMap(place, owner, owner.?metadata.?labels.orValue({}))
+        .transformMap(place, all, type(all) == map, all.transformMap(key, value,
+          key.startsWith('leaderworkerset.sigs.k8s.io/') || key.startsWith('disaggregatedset.x-k8s.io/'),
+          value))
+        .transformMap(place, protected, protected.size() > 0, protected))
+    name: labels
+  - expression: |-
+      variables.places.map(places, places
+
+        .transformMap(place, owner, owner.?metadata.?annotations.orValue({}))
+        .transformMap(place, all, type(all) == map, all.transformMap(key, value,
+          (key.startsWith('leaderworkerset.sigs.k8s.io/') || key.startsWith('disaggregatedset.x-k8s.io/'))
+            && !(key in variables.userAnnotations)
+            && !(variables.isSet && place == 'self' && key in variables.webhookAnnotations),
+          value))
+        .transformMap(place, protected, protected.size() > 0, protected))
+    name: annotations
+  - expression: (variables.created == 'pods' && request.userInfo.username in variables.podControllerUsernames)
+      || (variables.created == 'replicasets' && request.userInfo.username in variables.deploymentControllerUsernames)
+      || (variables.created == 'controllerrevisions' && request.userInfo.username
+      in variables.statefulSetControllerUsernames)
+    name: isCopyOfTemplate
+  - expression: |-
+      (variables.created in ['bindings', 'pods/binding'] && request.userInfo.username in variables.bindingAnnotationUsernames) || (variables.resource == 'replicasets' && request.userInfo.username in variables.deploymentControllerUsernames &&
+
+        variables.annotations[0].?template.orValue({}) == variables.annotations[1].?template.orValue({}))
+    name: isCopyOfAnnotations
+  - expression: authorizer.group('leaderworkerset.x-k8s.io').resource('leaderworkersets').check('manage-metadata').allowed()
+    name: mayManageMetadata
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  labels:
+    app.kubernetes.io/instance: lws
+    app.kubernetes.io/name: lws
+    app.kubernetes.io/version: v1.0.0-lws.2
+  name: lws-metadata-protection
+  namespace: lws-system
+spec:
+  policyName: lws-metadata-protection
+  validationActions:
+  - Deny
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingWebhookConfiguration

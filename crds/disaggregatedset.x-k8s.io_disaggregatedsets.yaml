@@ -18,32 +18,43 @@ spec:
   scope: Namespaced
   versions:
   - additionalPrinterColumns:
-    - jsonPath: .status.readyReplicas
-      name: Ready
+    - jsonPath: .spec.slices
+      name: Slices
       type: integer
-    - jsonPath: .status.desiredReplicas
-      name: Desired
+    - jsonPath: .status.updatedSlices
+      name: Updated
       type: integer
-    - jsonPath: .status.updatedReplicas
-      name: Up-to-date
+    - jsonPath: .status.updatingSlices
+      name: Updating
       type: integer
+    - jsonPath: .status.conditions[?(@.type=="Available")].status
+      name: Available
+      type: string
     - jsonPath: .status.roleSummary
       name: Roles
       type: string
     - jsonPath: .status.state
       name: Status
       type: string
+    - jsonPath: .status.targetRevision
+      name: Revision
+      priority: 1
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
-    - jsonPath: .spec.slices
-      name: Slices
+    - jsonPath: .status.readyReplicas
+      name: Ready
       priority: 1
       type: integer
-    - jsonPath: .status.conditions[?(@.type=="Available")].status
-      name: Available
+    - jsonPath: .status.desiredReplicas
+      name: Desired
       priority: 1
-      type: string
+      type: integer
+    - jsonPath: .status.updatedReplicas
+      name: Up-to-date
+      priority: 1
+      type: integer
     - jsonPath: .status.conditions[?(@.type=="Progressing")].status
       name: Progressing
       priority: 1
@@ -76,7 +87,9 @@ spec:
                 anyOf:
                 - type: integer
                 - type: string
-                description: "Number of slices (copies of all roles) that a rollout updates at a time (alpha extension): a number, or a percentage of slices (rounded down, at least 1). By default, all slices update at once, but one keeps serving if maxUnavailable lets a rollout stop all groups of a role."
+                description: >-
+                  Deprecated name of rolloutStrategy.maxConcurrentSlices, which takes precedence
+                  (alpha extension).
                 x-kubernetes-int-or-string: true
               minReadySeconds:
                 description: >-
@@ -3618,7 +3631,6 @@ spec:
                                           azureDisk:
                                             properties:
                                               cachingMode:
-                                                default: ReadWrite
                                                 type: string
                                               diskName:
                                                 type: string
@@ -3628,7 +3640,6 @@ spec:
                                                 default: ext4
                                                 type: string
                                               kind:
-                                                default: Shared
                                                 type: string
                                               readOnly:
                                                 default: false
@@ -7951,7 +7962,6 @@ spec:
                                           azureDisk:
                                             properties:
                                               cachingMode:
-                                                default: ReadWrite
                                                 type: string
                                               diskName:
                                                 type: string
@@ -7961,7 +7971,6 @@ spec:
                                                 default: ext4
                                                 type: string
                                               kind:
-                                                default: Shared
                                                 type: string
                                               readOnly:
                                                 default: false
@@ -8820,7 +8829,6 @@ spec:
                           description: DNS names of the pods.
                           properties:
                             subdomainPolicy:
-                              default: Shared
                               description: >-
                                 Shared creates one headless Service for all groups. UniquePerReplica creates
                                 one per group.
@@ -9293,6 +9301,34 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
+              rolloutStrategy:
+                description: Limits the slices that a rollout updates at a time, and the share of a canary.
+                properties:
+                  canary:
+                    description: "Share of the set that may run new templates. lws does not start or advance a canary: while percent is below 100, the rollout stays where it is."
+                    properties:
+                      dimension:
+                        description: "What percent counts: the Groups of each role (if unset), or whole Slices."
+                        enum:
+                        - Groups
+                        - Slices
+                        type: string
+                      percent:
+                        description: >-
+                          Percentage of the groups or slices. If unset, it is 100, which is an ordinary
+                          rollout.
+                        format: int32
+                        maximum: 100
+                        minimum: 0
+                        type: integer
+                    type: object
+                  maxConcurrentSlices:
+                    anyOf:
+                    - type: integer
+                    - type: string
+                    description: "Number of slices that a rollout updates at a time: a number, or a percentage of slices (rounded down, at least 1). By default, all slices update at once, but one keeps serving if maxUnavailable lets a rollout stop all groups of a role."
+                    x-kubernetes-int-or-string: true
+                type: object
               scalingPolicy:
                 description: Determines when a change of a replica count takes effect.
                 properties:
@@ -9309,9 +9345,9 @@ spec:
                   scaleUpDuringRollout:
                     default: Deferred
                     description: >-
-                      Determines when a scale-up during a rollout adds its groups (alpha, newer than
-                      upstream v1.0.0). Deferred (default) adds them gradually, as updated groups
-                      become ready. Immediate adds them at once, with the new templates.
+                      Determines when a scale-up during a rollout adds its groups. Deferred (default)
+                      adds them gradually, as updated groups become ready. Immediate adds them at
+                      once, with the new templates.
                     enum:
                     - Deferred
                     - Immediate
@@ -9320,11 +9356,10 @@ spec:
                     default: 2
                     description: >-
                       Seconds for which replica changes of a role's sub-roles are collected and then
-                      applied together (alpha, newer than upstream v1.0.0). If one sub-role shrinks and
-                      another grows in that time, groups move between them without a restart. Applies
-                      to roles with several sub-roles, at least one of them External. Does not apply
-                      during a rollout, or when a sub-role is scaled up from 0. Defaults to 2; 0 disables
-                      the delay.
+                      applied together. If one sub-role shrinks and another grows in that time, groups
+                      move between them without a restart. Applies to roles with several sub-roles, at
+                      least one of them External. Does not apply during a rollout, or when a sub-role
+                      is scaled up from 0. Defaults to 2; 0 disables the delay.
                     format: int32
                     maximum: 60
                     minimum: 0
@@ -9366,12 +9401,44 @@ spec:
                 maxItems: 100
                 type: array
                 x-kubernetes-list-type: atomic
+              canary:
+                description: Present while a canary keeps an old revision running.
+                properties:
+                  baselineRevisions:
+                    description: Revisions that the canary keeps running beside the target revision.
+                    items:
+                      type: string
+                    type: array
+                    x-kubernetes-list-type: set
+                  dimension:
+                    description: What percent counts.
+                    enum:
+                    - Groups
+                    - Slices
+                    type: string
+                  percent:
+                    description: Percentage that the spec requests.
+                    format: int32
+                    maximum: 2147483647
+                    type: integer
+                  settled:
+                    description: Whether the requested share has been reached. lws always reports false.
+                    type: boolean
+                  targetRevision:
+                    description: Revision of the templates in the spec.
+                    type: string
+                required:
+                - dimension
+                - percent
+                - settled
+                - targetRevision
+                type: object
               conditions:
                 description: >-
                   Conditions of type Available, Progressing, SubRolesAssigned,
-                  MinimumReplicasAvailable (newer than upstream v1.0.0), Reconciling, Stalled, Paused,
-                  ReplicaFailure, DisruptionProtected, SurgeEviction, NodeLost, PodsFailing, PodsStuck,
-                  RecreationDelayed and UnsupportedFields.
+                  MinimumReplicasAvailable, Reconciling, Stalled, Paused, ReplicaFailure, DisruptionProtected,
+                  SurgeEviction, NodeLost, PodsFailing, PodsStuck, RecreationDelayed and
+                  UnsupportedFields.
                 items:
                   properties:
                     lastTransitionTime:
@@ -9546,9 +9613,9 @@ spec:
                   properties:
                     availableReplicas:
                       description: >-
-                        Number of groups that have been ready for minReadySeconds (newer than upstream
-                        v1.0.0). A group counts only if every other role and sub-role also has a ready
-                        group in the same slice and revision. Those scaled to 0 are exempt.
+                        Number of groups that have been ready for minReadySeconds. A group counts only
+                        if every other role and sub-role also has a ready group in the same slice and
+                        revision. Those scaled to 0 are exempt.
                       format: int32
                       maximum: 2147483647
                       type: integer
@@ -9560,7 +9627,7 @@ spec:
                       maximum: 2147483647
                       type: integer
                     minAvailableReplicas:
-                      description: "Available groups that the MinimumReplicasAvailable condition requires: the desired groups minus the rollout's maxUnavailable, across all slices (newer than upstream v1.0.0). Absent if desiredReplicas is absent."
+                      description: "Available groups that the MinimumReplicasAvailable condition requires: the desired groups minus the rollout's maxUnavailable, across all slices. Absent if desiredReplicas is absent."
                       format: int32
                       maximum: 2147483647
                       type: integer
@@ -9584,9 +9651,9 @@ spec:
                         properties:
                           availableReplicas:
                             description: >-
-                              Number of groups that have been ready for minReadySeconds (newer than upstream
-                              v1.0.0). A group counts only if every other role and sub-role also has a ready
-                              group in the same slice and revision. Those scaled to 0 are exempt.
+                              Number of groups that have been ready for minReadySeconds. A group counts only
+                              if every other role and sub-role also has a ready group in the same slice and
+                              revision. Those scaled to 0 are exempt.
                             format: int32
                             maximum: 2147483647
                             type: integer
@@ -9598,7 +9665,7 @@ spec:
                             maximum: 2147483647
                             type: integer
                           minAvailableReplicas:
-                            description: "Available groups that the MinimumReplicasAvailable condition requires: the desired groups minus the rollout's maxUnavailable, across all slices (newer than upstream v1.0.0). Absent if desiredReplicas is absent."
+                            description: "Available groups that the MinimumReplicasAvailable condition requires: the desired groups minus the rollout's maxUnavailable, across all slices. Absent if desiredReplicas is absent."
                             format: int32
                             maximum: 2147483647
                             type: integer
@@ -9690,11 +9757,28 @@ spec:
                   One-word summary of the set's state, such as Available, RollingOut or
                   NotServing (alpha extension). It is for display, so automation should read the conditions.
                 type: string
+              targetRevision:
+                description: >-
+                  Revision of the templates in the spec, as in the revision label of its
+                  LeaderWorkerSets.
+                type: string
               updatedReplicas:
                 default: 0
                 description: >-
                   Number of groups of all roles that use the templates in the spec (alpha
                   extension).
+                format: int32
+                maximum: 2147483647
+                type: integer
+              updatedSlices:
+                description: >-
+                  Number of slices that have all roles of the target revision and no other
+                  revision, ready or not.
+                format: int32
+                maximum: 2147483647
+                type: integer
+              updatingSlices:
+                description: Number of slices in which a rollout has begun and an old revision remains.
                 format: int32
                 maximum: 2147483647
                 type: integer

@@ -132,7 +132,17 @@ impl Webhooks {
                 _ => None,
             })
         };
-        let admission = Admission::new(&user, self.capabilities, counters, policy_of, metadata_of);
+        let runtime = self.runtime.clone();
+        let stateful_set_of =
+            move |key: &ObjectKey| runtime.read_cache(|cache| cache.stateful_set(key).cloned());
+        let admission = Admission::new(
+            &user,
+            self.capabilities,
+            counters,
+            policy_of,
+            metadata_of,
+            stateful_set_of,
+        );
         let (runtime, counters) = (self.runtime.clone(), metrics.clone());
         let evictions = Evictions::new(
             client.clone(),

@@ -66,14 +66,14 @@ podLabels: {}
 podAnnotations: {}
 podSecurityContext:
   runAsNonRoot: true
+  seccompProfile:
+    type: RuntimeDefault
 securityContext:
   allowPrivilegeEscalation: false
   capabilities:
     drop:
     - ALL
   readOnlyRootFilesystem: true
-  seccompProfile:
-    type: RuntimeDefault
 serviceAccount:
   # If false, the ServiceAccount must exist. The chart still grants it the manager's permissions.
   create: true
@@ -105,6 +105,21 @@ hostNetwork: false
 # Defaults to ClusterFirstWithHostNet with hostNetwork.
 dnsPolicy: ""
 dnsConfig: {}
+
+# Lets only controllers write the labels and annotations under leaderworkerset.sigs.k8s.io/ and
+# disaggregatedset.x-k8s.io/. The lists name the users that copy them from templates and pods.
+metadataProtection:
+  enabled: true
+  podControllerUsernames:
+  - system:serviceaccount:kube-system:statefulset-controller
+  - system:serviceaccount:kube-system:replicaset-controller
+  deploymentControllerUsernames:
+  - system:serviceaccount:kube-system:deployment-controller
+  statefulSetControllerUsernames:
+  - system:serviceaccount:kube-system:statefulset-controller
+  bindingAnnotationUsernames:
+  - system:kube-scheduler
+  - system:serviceaccount:volcano-system:volcano-scheduler
 
 # Restricts ingress to the manager. Both lists contain NetworkPolicy peers.
 networkPolicy:

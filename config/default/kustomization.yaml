@@ -29,9 +29,10 @@ resources:
 # ServiceMonitor, alerts and dashboard; needs the Prometheus operator.
 # - ../prometheus
 
+components:
+- ../components/metadata-protection
 # Optional: gang scheduling with Volcano, ComputeDomains, a priority class, and a NetworkPolicy.
 # ../minimal lists the components that switch features off.
-# components:
 # - ../components/volcano
 # - ../components/computedomain
 # - ../components/priority-class

@@ -75,8 +75,6 @@ spec:
             drop:
             - ALL
           readOnlyRootFilesystem: true
-          seccompProfile:
-            type: RuntimeDefault
         volumeMounts:
         - name: manager-config
           mountPath: /controller_manager_config.yaml
@@ -86,6 +84,8 @@ spec:
           readOnly: true
       securityContext:
         runAsNonRoot: true
+        seccompProfile:
+          type: RuntimeDefault
       serviceAccountName: controller-manager
       terminationGracePeriodSeconds: 10
       volumes:

@@ -4,7 +4,7 @@ kind: LeaderWorkerSet
 metadata:
   name: rack-each
 spec:
-  placementPolicy: # not in upstream LWS v1.0.0
+  placementPolicy:
     type: ExclusiveTopology
     topology: example.com/rack
   replicas: 3

@@ -4,7 +4,7 @@ kind: LeaderWorkerSet
 metadata:
   name: rack-halves
 spec:
-  placementPolicy: # not in upstream LWS v1.0.0
+  placementPolicy:
     subGroup:
       type: ExclusiveTopology
       topology: example.com/rack

@@ -5,7 +5,7 @@ kind: LeaderWorkerSet
 metadata:
   name: vllm-tpu
 spec:
-  placementPolicy: # not in upstream LWS v1.0.0
+  placementPolicy:
     type: ExclusiveTopology
     topology: cloud.google.com/gke-nodepool
   replicas: 2

@@ -1,5 +1,7 @@
 //! Decodes AdmissionReviews, calls [`lws_core::admission`], and encodes the responses.
 
+use std::sync::Arc;
+
 use k8s_openapi::ByteString;
 use kube::core::admission::{
     AdmissionRequest, AdmissionResponse, AdmissionReview, META_API_VERSION_V1, META_KIND, Operation,
@@ -11,7 +13,7 @@ use lws_core::admission::workload::replicas;
 use lws_core::admission::workload::template_edit::ObjectUpdate;
 use lws_core::admission::{pod, requester, set};
 use lws_core::controllers::leaderworkerset::LeaderDenial;
-use lws_core::model::{Capabilities, Kind, Meta, ObjectKey, Target, decode};
+use lws_core::model::{Capabilities, Kind, Meta, ObjectKey, StatefulSet, Target, decode};
 use lws_core::policies::faulty_nodes::AvoidedNodes;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -45,12 +47,16 @@ type PolicyLookup = dyn Fn(&ObjectKey, &str) -> PodPolicy + Send + Sync;
 /// Looks up the metadata of a StatefulSet, Deployment or LeaderWorkerSet.
 type MetadataLookup = dyn Fn(&Target) -> Option<Meta> + Send + Sync;
 
+/// Looks up a StatefulSet.
+type StatefulSetLookup = dyn Fn(&ObjectKey) -> Option<Arc<StatefulSet>> + Send + Sync;
+
 /// The state that all handlers share. See [`Admission::new`](crate::Admission::new).
 pub(crate) struct Context {
     pub(crate) manager_user: String,
     pub(crate) capabilities: watch::Receiver<Capabilities>,
     pub(crate) policy_of: Box<PolicyLookup>,
     pub(crate) metadata_of: Box<MetadataLookup>,
+    pub(crate) stateful_set_of: Box<StatefulSetLookup>,
     pub(crate) metrics: Metrics,
 }
 
@@ -271,7 +277,14 @@ impl Webhook {
                 }
             }
             Self::ValidateLws | Self::ValidateDs => {
-                let errors = set::validate(kind, object, old, field_manager, &capabilities);
+                let mut errors = set::validate(kind, object, old, field_manager, &capabilities);
+                let leader_sts = || {
+                    (context.stateful_set_of)(&ObjectKey::new(
+                        request.namespace.as_deref()?,
+                        &request.name,
+                    ))
+                };
+                set::lws::allow_stored_claim_templates(object, leader_sts, &mut errors);
                 warn(&mut response, errors.warnings());
                 if let Some(first) = errors.iter().next() {
                     return Ok(deny(response, &first.path, errors.to_string()));

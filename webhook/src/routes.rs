@@ -12,7 +12,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use axum::{Extension, Router};
 use kube::core::Status;
-use lws_core::model::{Capabilities, Meta, ObjectKey, Target};
+use lws_core::model::{Capabilities, Meta, ObjectKey, StatefulSet, Target};
 use strum::IntoEnumIterator as _;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -52,14 +52,16 @@ impl Admission {
     /// - `capabilities` is read again for each request.
     /// - `policy_of` looks up a LeaderWorkerSet and revision in the cache.
     /// - `metadata_of` looks up the object that a Scale refers to.
+    /// - `stateful_set_of` looks up the leader StatefulSet of a LeaderWorkerSet.
     ///
-    /// Both lookups run on a blocking thread.
+    /// The lookups run on a blocking thread.
     pub fn new(
         manager_user: &str,
         capabilities: watch::Receiver<Capabilities>,
         metrics: Metrics,
         policy_of: impl Fn(&ObjectKey, &str) -> PodPolicy + Send + Sync + 'static,
         metadata_of: impl Fn(&Target) -> Option<Meta> + Send + Sync + 'static,
+        stateful_set_of: impl Fn(&ObjectKey) -> Option<Arc<StatefulSet>> + Send + Sync + 'static,
     ) -> Self {
         Self {
             context: Arc::new(Context {
@@ -67,6 +69,7 @@ impl Admission {
                 capabilities,
                 policy_of: Box::new(policy_of),
                 metadata_of: Box::new(metadata_of),
+                stateful_set_of: Box::new(stateful_set_of),
                 metrics,
             }),
             buffers: ReservationPool::new(BUFFER_BYTES),

@@ -1,5 +1,5 @@
 //! `cargo xtask manifests`: renders `config/` into `manifests.yaml` and the chart's RBAC rules,
-//! alerts and dashboard, or checks that the committed files are up to date.
+//! admission policy, alerts and dashboard, or checks that the committed files are up to date.
 
 mod chart_rules;
 
@@ -15,9 +15,16 @@ use crate::repository;
 /// The rendered file, relative to the repository root.
 pub const FILE: &str = "manifests.yaml";
 const SOURCE: &str = "config/default";
-/// The files of `config/components/prometheus` that the chart has a copy of. Helm reads no file
-/// outside of a chart.
-const MONITORING_FILES: [&str; 2] = ["dashboard.json", "rules.yaml"];
+/// The files of `config/components` that the chart has a copy of, and the names of the copies. Helm
+/// reads no file outside of a chart.
+const CHART_FILES: [(&str, &str); 3] = [
+    (
+        "metadata-protection/policy.yaml",
+        "metadata-protection.yaml",
+    ),
+    ("prometheus/dashboard.json", "dashboard.json"),
+    ("prometheus/rules.yaml", "rules.yaml"),
+];
 /// Client-side apply stores the whole object in an annotation, which is limited to 256 KiB.
 const MAX_CRD_BYTES: usize = 200_000;
 
@@ -59,8 +66,8 @@ fn render() -> Result<Files> {
         (FILE.to_owned(), repository::output(&mut command)?),
         (chart_rules::FILE.to_owned(), chart_rules::render()?),
     ];
-    for name in MONITORING_FILES {
-        let content = repository::read(&format!("config/components/prometheus/{name}"))?;
+    for (source, name) in CHART_FILES {
+        let content = repository::read(&format!("config/components/{source}"))?;
         files.push((format!("charts/lws/files/{name}"), content));
     }
     Ok(files)

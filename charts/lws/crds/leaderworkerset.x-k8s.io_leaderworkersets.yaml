@@ -3510,7 +3510,6 @@ spec:
                                 azureDisk:
                                   properties:
                                     cachingMode:
-                                      default: ReadWrite
                                       type: string
                                     diskName:
                                       type: string
@@ -3520,7 +3519,6 @@ spec:
                                       default: ext4
                                       type: string
                                     kind:
-                                      default: Shared
                                       type: string
                                     readOnly:
                                       default: false
@@ -7843,7 +7841,6 @@ spec:
                                 azureDisk:
                                   properties:
                                     cachingMode:
-                                      default: ReadWrite
                                       type: string
                                     diskName:
                                       type: string
@@ -7853,7 +7850,6 @@ spec:
                                       default: ext4
                                       type: string
                                     kind:
-                                      default: Shared
                                       type: string
                                     readOnly:
                                       default: false
@@ -8712,7 +8708,6 @@ spec:
                 description: DNS names of the pods.
                 properties:
                   subdomainPolicy:
-                    default: Shared
                     description: >-
                       Shared creates one headless Service for all groups. UniquePerReplica creates
                       one per group.

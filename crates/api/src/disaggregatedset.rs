@@ -20,7 +20,10 @@ use crate::leaderworkerset::LeaderWorkerSetSpec;
 use crate::packed::Packed;
 use crate::progress::RolloutProgress;
 use crate::record::StatusRecord;
-use crate::schema::{conditions, empty_as_absent, is_zero, remove_description, rules};
+use crate::rollout_strategy::{Canary, CanaryStatus, DsRolloutStrategy};
+use crate::schema::{
+    conditions, empty_as_absent, is_zero, remove_default, remove_description, rules,
+};
 
 /// The maximum number of roles in a DisaggregatedSet.
 pub const MAX_ROLES: usize = 10;
@@ -44,34 +47,51 @@ pub const MAX_SUB_ROLES: usize = 32;
     derive = "Default",
     derive = "PartialEq",
     doc = "A DisaggregatedSet runs the roles of one service, such as prefill and decode, as LeaderWorkerSets that are rolled out together. Fields marked as an alpha extension do not exist in upstream, the kubernetes-sigs/lws project, and can change in a minor release of lws.",
-    printcolumn(name = "Ready", type_ = "integer", json_path = ".status.readyReplicas"),
+    printcolumn(name = "Slices", type_ = "integer", json_path = ".spec.slices"),
     printcolumn(
-        name = "Desired",
+        name = "Updated",
         type_ = "integer",
-        json_path = ".status.desiredReplicas"
+        json_path = ".status.updatedSlices"
     ),
     printcolumn(
-        name = "Up-to-date",
+        name = "Updating",
         type_ = "integer",
-        json_path = ".status.updatedReplicas"
+        json_path = ".status.updatingSlices"
+    ),
+    printcolumn(
+        name = "Available",
+        type_ = "string",
+        json_path = r#".status.conditions[?(@.type=="Available")].status"#
     ),
     printcolumn(name = "Roles", type_ = "string", json_path = ".status.roleSummary"),
     printcolumn(name = "Status", type_ = "string", json_path = ".status.state"),
+    printcolumn(
+        name = "Revision",
+        type_ = "string",
+        json_path = ".status.targetRevision",
+        priority = 1
+    ),
     printcolumn(
         name = "Age",
         type_ = "date",
         json_path = ".metadata.creationTimestamp"
     ),
     printcolumn(
-        name = "Slices",
+        name = "Ready",
         type_ = "integer",
-        json_path = ".spec.slices",
+        json_path = ".status.readyReplicas",
         priority = 1
     ),
     printcolumn(
-        name = "Available",
-        type_ = "string",
-        json_path = r#".status.conditions[?(@.type=="Available")].status"#,
+        name = "Desired",
+        type_ = "integer",
+        json_path = ".status.desiredReplicas",
+        priority = 1
+    ),
+    printcolumn(
+        name = "Up-to-date",
+        type_ = "integer",
+        json_path = ".status.updatedReplicas",
         priority = 1
     ),
     printcolumn(
@@ -105,9 +125,11 @@ pub struct DisaggregatedSetSpec {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 100), extend("default" = 1))]
     pub slices: Option<i32>,
-    /// Number of slices (copies of all roles) that a rollout updates at a time (alpha extension): a
-    /// number, or a percentage of slices (rounded down, at least 1). By default, all slices update at
-    /// once, but one keeps serving if maxUnavailable lets a rollout stop all groups of a role.
+    /// Limits the slices that a rollout updates at a time, and the share of a canary.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rollout_strategy: Option<DsRolloutStrategy>,
+    /// Deprecated name of rolloutStrategy.maxConcurrentSlices, which takes precedence
+    /// (alpha extension).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_concurrent_slice_updates: Option<IntOrString>,
     /// Determines when a change of a replica count takes effect.
@@ -154,6 +176,20 @@ impl DisaggregatedSetSpec {
     /// Returns the number of slices, by default 1.
     pub fn slices(&self) -> i32 {
         self.slices.unwrap_or(1)
+    }
+
+    /// Returns `rolloutStrategy.maxConcurrentSlices`.
+    pub fn max_concurrent_slices(&self) -> Option<&IntOrString> {
+        self.rollout_strategy
+            .as_ref()?
+            .max_concurrent_slices
+            .as_ref()
+    }
+
+    /// Returns the canary, if its `percent` is below 100.
+    pub fn active_canary(&self) -> Option<&Canary> {
+        let canary = self.rollout_strategy.as_ref()?.canary.as_ref();
+        canary.filter(|it| it.percent() < 100)
     }
 
     /// Returns the `minReadySeconds` of a role, which defaults to the top-level field.
@@ -397,9 +433,9 @@ pub struct ScalingPolicy {
     )]
     #[schemars(extend("default" = "Deferred"))]
     pub scale_down_during_rollout: Option<ScaleDownPolicy>,
-    /// Determines when a scale-up during a rollout adds its groups (alpha, newer than upstream
-    /// v1.0.0). Deferred (default) adds them gradually, as updated groups become ready. Immediate
-    /// adds them at once, with the new templates.
+    /// Determines when a scale-up during a rollout adds its groups. Deferred (default) adds them
+    /// gradually, as updated groups become ready. Immediate adds them at once, with the new
+    /// templates.
     #[serde(
         deserialize_with = "empty_as_absent",
         skip_serializing_if = "Option::is_none"
@@ -407,10 +443,10 @@ pub struct ScalingPolicy {
     #[schemars(extend("default" = "Deferred"))]
     pub scale_up_during_rollout: Option<ScaleUpPolicy>,
     /// Seconds for which replica changes of a role's sub-roles are collected and then applied
-    /// together (alpha, newer than upstream v1.0.0). If one sub-role shrinks and another grows in
-    /// that time, groups move between them without a restart. Applies to roles with several
-    /// sub-roles, at least one of them External. Does not apply during a rollout, or when a
-    /// sub-role is scaled up from 0. Defaults to 2; 0 disables the delay.
+    /// together. If one sub-role shrinks and another grows in that time, groups move between them
+    /// without a restart. Applies to roles with several sub-roles, at least one of them External.
+    /// Does not apply during a rollout, or when a sub-role is scaled up from 0. Defaults to 2; 0
+    /// disables the delay.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 60), extend("default" = 2))]
     pub sub_role_scale_delay_seconds: Option<i32>,
@@ -502,6 +538,19 @@ pub struct DisaggregatedSetStatus {
     /// (alpha extension).
     #[serde(skip_serializing_if = "String::is_empty")]
     pub role_summary: String,
+    /// Revision of the templates in the spec, as in the revision label of its LeaderWorkerSets.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub target_revision: String,
+    /// Number of slices that have all roles of the target revision and no other revision, ready or
+    /// not.
+    #[schemars(transform = remove_default)]
+    pub updated_slices: i32,
+    /// Number of slices in which a rollout has begun and an old revision remains.
+    #[schemars(transform = remove_default)]
+    pub updating_slices: i32,
+    /// Present while a canary keeps an old revision running.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub canary: Option<CanaryStatus>,
     /// Indexes of the slices (copies of all roles) whose update waits for other slices to finish
     /// (alpha extension).
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -527,9 +576,9 @@ pub struct DisaggregatedSetStatus {
     /// read the conditions.
     #[serde(skip_serializing_if = "StatusRecord::is_unknown")]
     pub record: StatusRecord,
-    /// Conditions of type Available, Progressing, SubRolesAssigned, MinimumReplicasAvailable (newer
-    /// than upstream v1.0.0), Reconciling, Stalled, Paused, ReplicaFailure, DisruptionProtected,
-    /// SurgeEviction, NodeLost, PodsFailing, PodsStuck, RecreationDelayed and UnsupportedFields.
+    /// Conditions of type Available, Progressing, SubRolesAssigned, MinimumReplicasAvailable,
+    /// Reconciling, Stalled, Paused, ReplicaFailure, DisruptionProtected, SurgeEviction, NodeLost,
+    /// PodsFailing, PodsStuck, RecreationDelayed and UnsupportedFields.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "conditions")]
     pub conditions: Vec<Condition>,
@@ -584,14 +633,13 @@ pub struct ReplicaStatus {
     /// Number of groups that use the templates in the spec, ready or not.
     #[serde(skip_serializing_if = "is_zero")]
     pub updated_replicas: i32,
-    /// Number of groups that have been ready for minReadySeconds (newer than upstream v1.0.0). A
-    /// group counts only if every other role and sub-role also has a ready group in the same slice
-    /// and revision. Those scaled to 0 are exempt.
+    /// Number of groups that have been ready for minReadySeconds. A group counts only if every
+    /// other role and sub-role also has a ready group in the same slice and revision. Those
+    /// scaled to 0 are exempt.
     #[serde(skip_serializing_if = "is_zero")]
     pub available_replicas: i32,
     /// Available groups that the MinimumReplicasAvailable condition requires: the desired groups
-    /// minus the rollout's maxUnavailable, across all slices (newer than upstream v1.0.0). Absent
-    /// if desiredReplicas is absent.
+    /// minus the rollout's maxUnavailable, across all slices. Absent if desiredReplicas is absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub min_available_replicas: Option<i32>,
 }

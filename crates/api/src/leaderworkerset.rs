@@ -181,8 +181,8 @@ pub struct LeaderWorkerSetSpec {
     )]
     #[schemars(extend("default" = "Sequential"))]
     pub pod_termination_policy: Option<PodTerminationPolicy>,
-    /// Gives each group or subgroup its own topology domain, such as a rack (alpha, newer than
-    /// upstream v1.0.0). A change starts a rollout.
+    /// Gives each group or subgroup its own topology domain, such as a rack (alpha). A
+    /// change starts a rollout.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub placement_policy: Option<GroupPlacement>,
     /// Detection of failed groups and the response to them (alpha extension). A change applies to
@@ -491,7 +491,6 @@ pub struct NetworkConfig {
         deserialize_with = "empty_as_absent",
         skip_serializing_if = "Option::is_none"
     )]
-    #[schemars(extend("default" = "Shared"))]
     pub subdomain_policy: Option<SubdomainPolicy>,
 }
 

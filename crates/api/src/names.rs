@@ -136,10 +136,10 @@ pub mod annotation {
     pub const GROUP_RESTART_COUNTS: &str = "leaderworkerset.sigs.k8s.io/group-restart-counts";
     /// JSON map from each key of [`GROUP_RESTART_COUNTS`] to a digest of a leader's UID. It
     /// identifies the leader whose restart was counted last, so that a retry does not count that
-    /// restart twice. Newer than upstream v1.0.0.
+    /// restart twice.
     pub const GROUP_RESTART_CHARGED_LEADERS: &str =
         "leaderworkerset.sigs.k8s.io/group-restart-charged-leaders";
-    /// Digest of the UIDs of a group's workers, on its leader. Newer than upstream v1.0.0.
+    /// Digest of the UIDs of a group's workers, on its leader.
     pub const WORKER_UIDS: &str = "leaderworkerset.sigs.k8s.io/worker-uids";
     /// On a leader: its UID at the time that [`WORKER_UIDS`] was written.
     pub const WORKER_UIDS_LEADER: &str = "leaderworkerset.sigs.k8s.io/worker-uids-leader";
@@ -299,6 +299,12 @@ pub mod ds_annotation {
     /// lowered it, so that the cost can be restored. `none` stands for no cost, and `gated` for the
     /// cost that a leader has while the [`super::REPLACEMENT_GATE`] blocks it.
     pub const ORIGINAL_DELETION_COST: &str = "disaggregatedset.x-k8s.io/original-deletion-cost";
+    /// `true` on a child LeaderWorkerSet whose revision is the baseline of a canary. Upstream's
+    /// controller writes it.
+    pub const CANARY_STABLE: &str = "disaggregatedset.x-k8s.io/canary-stable";
+    /// On a child with [`CANARY_STABLE`]: the replicas that the canary divides between the
+    /// revisions. Upstream's controller writes it.
+    pub const CANARY_ADMITTED_REPLICAS: &str = "disaggregatedset.x-k8s.io/canary-admitted-replicas";
     /// Older key of [`SUBROLE_PLAN`]: read, never written.
     pub const SUBROLE_SCALE_PLAN: &str = "disaggregatedset.x-k8s.io/subrole-scale-plan";
 }

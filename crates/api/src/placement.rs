@@ -1,4 +1,4 @@
-//! `spec.placementPolicy` of a LeaderWorkerSet, which kubernetes-sigs/lws added after v1.0.0.
+//! `spec.placementPolicy` of a LeaderWorkerSet.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

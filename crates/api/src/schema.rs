@@ -61,6 +61,11 @@ pub(crate) fn remove_description(schema: &mut Schema) {
     schema.remove("description");
 }
 
+/// Removes the default that schemars derives for a field that is always serialized.
+pub(crate) fn remove_default(schema: &mut Schema) {
+    schema.remove("default");
+}
+
 /// Reads an enum whose empty or unknown value counts as absent, so that an object stored under a
 /// newer CRD can still be decoded.
 pub(crate) fn empty_as_absent<'de, D, T>(deserializer: D) -> Result<Option<T>, D::Error>

@@ -42,7 +42,7 @@ mod snapshot;
 pub(crate) mod volcano;
 
 pub use self::error::{SchedulingError, SchedulingReason};
-pub(crate) use self::interface::{GangReadiness, GroupInput, LwsGangPlan, LwsInput, Ordinals};
+pub(crate) use self::interface::{GangReadiness, GroupInput, LwsGangPlan, LwsInput};
 #[cfg(test)]
 pub(crate) use self::native::names::workload_name;
 pub(crate) use self::native::names::{

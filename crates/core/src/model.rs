@@ -11,7 +11,7 @@ mod gang;
 mod group;
 mod lws;
 mod meta;
-mod migrations;
+pub mod migrations;
 mod node;
 mod pod;
 mod revision;

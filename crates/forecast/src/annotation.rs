@@ -53,7 +53,7 @@ pub enum PolicyChange {
     Surge,
     /// Set `maxSurge: 0` and `maxUnavailable: 1`.
     RollInPlace,
-    /// Set `maxConcurrentSliceUpdates: 1`.
+    /// Set `rolloutStrategy.maxConcurrentSlices: 1`.
     UpdateOneSlice,
 }
 
@@ -115,7 +115,7 @@ impl PolicyChange {
                 json!({"rolloutStrategy": {"rollingUpdateConfiguration": {"maxUnavailable": 0}}})
             }
             Self::RollInPlace => limits(0, 1),
-            Self::UpdateOneSlice => json!({"maxConcurrentSliceUpdates": 1}),
+            Self::UpdateOneSlice => json!({"rolloutStrategy": {"maxConcurrentSlices": 1}}),
         }
     }
 }

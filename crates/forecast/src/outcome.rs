@@ -44,7 +44,7 @@ pub enum PredictedOutcome {
     },
     /// The model serves with fewer groups.
     Degraded,
-    /// `partition` keeps the rollout from updating all groups.
+    /// `partition` or a canary keeps the rollout from updating all groups.
     Paused,
     /// The old groups keep serving, but the drain or rollout cannot finish until capacity is added.
     WaitsForCapacity,

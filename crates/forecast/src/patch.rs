@@ -7,16 +7,13 @@
 use std::iter::once;
 
 use lws_api::names::annotation::OVERRIDES;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use super::object::{annotation_of, name_of};
 use super::remedy::Remedy;
 use super::requests::add;
 use super::set::Manager;
 use lws_core::model::json::{list_at, raw, str_at};
-
-/// The fields of the advice that a DisaggregatedSet has in its own spec, and not in its roles.
-const SET_FIELDS: [&str; 2] = ["maxConcurrentSliceUpdates", "progressDeadlineSeconds"];
 
 /// Where a patch puts the advised policies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -91,17 +88,30 @@ fn with_role_tests(set: &Value, operations: Vec<Value>) -> Value {
 /// Returns the operations that merge `fields` into a DisaggregatedSet and its roles.
 fn role_operations(set: &Value, fields: &Value) -> Vec<Value> {
     let mut operations = Vec::new();
-    for (name, value) in fields.as_object().into_iter().flatten() {
-        if SET_FIELDS.contains(&name.as_str()) {
-            write(set, &format!("/spec/{name}"), value, &mut operations);
-            continue;
-        }
+    let (of_set, of_roles) = divide(fields);
+    write(set, "/spec", &of_set, &mut operations);
+    for (name, value) in &of_roles {
         for index in 0..list_at(set, "/spec/roles").len() {
             let path = format!("/spec/roles/{index}/spec/{name}");
             write(set, &path, value, &mut operations);
         }
     }
     operations
+}
+
+/// Divides the advised `fields` into those of a DisaggregatedSet's own spec and those of its roles.
+fn divide(fields: &Value) -> (Value, Map<String, Value>) {
+    let mut of_roles = fields.as_object().cloned().unwrap_or_default();
+    let mut of_set = Map::from_iter(of_roles.remove_entry("progressDeadlineSeconds"));
+    if let Some((name, Value::Object(mut strategy))) = of_roles.remove_entry("rolloutStrategy") {
+        if let Some((field, limit)) = strategy.remove_entry("maxConcurrentSlices") {
+            of_set.insert(name.clone(), json!({field: limit}));
+        }
+        if !strategy.is_empty() {
+            of_roles.insert(name, strategy.into());
+        }
+    }
+    (of_set.into(), of_roles)
 }
 
 /// Adds the operations that write each single value of `value`. An object that `set` lacks is

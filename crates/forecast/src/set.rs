@@ -41,7 +41,7 @@ pub enum Manager {
     /// lws is installed, but its Lease has expired. No policy acts, and no pod of a set can be
     /// created.
     Stopped,
-    /// The upstream controller (kubernetes-sigs/lws), which is assumed to behave like v1.0.0.
+    /// The upstream controller (kubernetes-sigs/lws), which is assumed to behave like v1.1.0.
     Upstream,
 }
 
@@ -143,7 +143,9 @@ impl<'a> Set<'a> {
         }
         if controller == Manager::Upstream {
             // A manifest can have fields that upstream's CRDs would drop.
-            set.updating_slices = set.slices;
+            if raw(subject.object, "/spec/rolloutStrategy/maxConcurrentSlices").is_null() {
+                set.updating_slices = set.slices;
+            }
             set.keeps_one_slice = false;
             for unit in &mut set.units {
                 unit.spec.failure_policy = None;
@@ -267,7 +269,7 @@ impl<'a> Set<'a> {
             updating_slices: limit.unwrap_or(slices).min(slices),
             keeps_one_slice: pacing.keeps_one_serving,
             slice_topology: is_confined.then(|| topology.to_owned()),
-            has_partition: false,
+            has_partition: ds.spec.active_canary().is_some(),
             record: ds.status.record.clone(),
             is_paused: state::is_ds_paused(&ds.meta),
             overrides: overrides::keys(subject.kind, subject.object),

@@ -517,11 +517,8 @@ fn rollout_of_roles_needs_capacity_in_each_updating_slice() {
     }
     let mut fixture = Fixture::ds(3, [SURGE, SURGE]).with_nodes(4, "");
     let remedies = json!(fixture.forecast().remedies).to_string();
-    assert!(
-        remedies.contains("maxConcurrentSliceUpdates: 1"),
-        "{remedies}"
-    );
-    fixture.object["spec"]["maxConcurrentSliceUpdates"] = json!(1);
+    assert!(remedies.contains("maxConcurrentSlices: 1"), "{remedies}");
+    fixture.object["spec"]["rolloutStrategy"] = json!({"maxConcurrentSlices": 1});
     assert_eq!(fixture.forecast().outcomes.rollout, Serves);
 }
 

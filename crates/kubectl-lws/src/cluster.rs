@@ -19,6 +19,9 @@ use tokio::process::Command;
 
 use crate::{kubeconfig, login, objects, request_timeout};
 
+/// Why a check that creates a group's objects in a dry run was not made.
+pub const NEEDS_MANAGE_METADATA: &str =
+    "skipped, because metadata protection allows it only with the verb manage-metadata";
 /// The parameters of a create request that is a server-side dry run.
 pub const DRY_RUN: PostParams = PostParams {
     dry_run: true,

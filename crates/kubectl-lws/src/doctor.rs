@@ -35,7 +35,7 @@ use crate::output::{self, Cell, Colors, Format, Style, Table};
 const EXAMPLES: &str = "Examples:
   kubectl lws doctor
   kubectl lws doctor --system-namespace my-lws
-  kubectl lws doctor --switch-back v0.10
+  kubectl lws doctor --switch-back v1.1
   kubectl lws doctor -o json
 
 Exits with 1 if a check fails. Changes nothing: webhooks are tested with dry runs in the current namespace.";
@@ -47,7 +47,7 @@ pub struct Arguments {
     /// Namespace that the manager runs in.
     #[arg(long, value_name = "NAMESPACE", default_value = crate::manager::NAMESPACE)]
     system_namespace: String,
-    /// Also list how switching back to this release of the upstream controller (v0.10 to v1.0.0)
+    /// Also list how switching back to this release of the upstream controller (v0.10 to v1.1)
     /// would affect each set, and what to do first.
     #[arg(long, value_name = "RELEASE", value_parser = Release::parse)]
     switch_back: Option<Release>,

@@ -9,6 +9,7 @@ use kube::api::Patch;
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSet};
 use lws_core::model::{Meta, state};
+use lws_core::status::message::CANARY_STOP;
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, Kind};
@@ -178,13 +179,18 @@ pub fn describe_stop(object: &LeaderWorkerSet, workload: Option<&Meta>) -> Optio
     None
 }
 
-/// Explains why a DisaggregatedSet's rollout waits, if it is paused or if slices are waiting
-/// because of `maxConcurrentSliceUpdates`.
+/// Explains why a DisaggregatedSet's rollout waits, if it is paused, if a canary stops it, or if
+/// slices are waiting because of `maxConcurrentSlices`.
 pub fn describe_wait(object: &DisaggregatedSet) -> Option<String> {
     if PauseState::of_ds(&object.metadata).is_paused {
         return Some(PAUSED.to_owned());
     }
-    let waiting = &object.status.as_ref()?.waiting_slices;
+    let status = object.status.as_ref()?;
+    // Upstream's controller also writes `status.canary`, but no record.
+    if status.canary.is_some() && !status.record.is_unknown() {
+        return Some(CANARY_STOP.to_owned());
+    }
+    let waiting = &status.waiting_slices;
     let indexes: Vec<String> = waiting.iter().map(ToString::to_string).collect();
     match indexes.as_slice() {
         [] => None,

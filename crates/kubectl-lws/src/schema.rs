@@ -38,8 +38,8 @@ pub fn structural_errors(kind: Kind, object: &Value) -> Result<Option<String>> {
     Ok(message(violations))
 }
 
-/// Describes the fields of a stored spec that the CRD of `kind` would prune or reject.
-pub fn incompatibilities(kind: &str, spec: &Value) -> Result<Vec<String>> {
+/// Returns the fields of a stored spec that the CRD of `kind` would prune or reject.
+pub fn incompatibilities(kind: &str, spec: &Value) -> Result<Violations> {
     let schema = schema_of(kind)?;
     let mut object = json!({"spec": spec});
     apply_defaults(schema, &mut object);
@@ -47,15 +47,7 @@ pub fn incompatibilities(kind: &str, spec: &Value) -> Result<Vec<String>> {
     if violations.errors.is_empty() {
         rules::check("", schema, &object, None, &mut violations.errors)?;
     }
-    let dropped = violations
-        .unknown
-        .iter()
-        .map(|path| format!("would drop {path}"));
-    let rejected = violations
-        .errors
-        .iter()
-        .map(|error| format!("would reject {error}"));
-    Ok(dropped.chain(rejected).collect())
+    Ok(violations)
 }
 
 /// Returns the CEL rules that a defaulted object violates, as an update if `old` is set.

@@ -91,7 +91,14 @@ impl TestServer {
         let (_, capabilities) = tokio::sync::watch::channel(Capabilities::default());
         let metrics = Metrics::register(&registry).unwrap();
         let policy_of = |_: &_, _: &_| lws_webhook::PodPolicy::default();
-        let admission = Admission::new("manager", capabilities, metrics, policy_of, |_| None);
+        let admission = Admission::new(
+            "manager",
+            capabilities,
+            metrics,
+            policy_of,
+            |_| None,
+            |_| None,
+        );
         let loopback = SocketAddr::from(([127, 0, 0, 1], 0));
         let listener = tokio::net::TcpListener::bind(loopback).await.unwrap();
         let address = listener.local_addr().unwrap();

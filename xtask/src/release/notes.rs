@@ -12,9 +12,8 @@ Upgrade in the way that you installed, with the CRDs first: see
 docs/getting-started/install.md#upgrade. Running groups are kept, unless a breaking change above
 says otherwise.
 
-Switching back to upstream v1.0.0 is not tested. Sets should keep their groups, except that a
-DisaggregatedSet is rolled out once if upstream would give its revision another name.
-`kubectl lws doctor --switch-back v1.0.0` lists those. See docs/getting-started/switch-back.md.
+Before you switch back to upstream, run `kubectl lws doctor --switch-back RELEASE`, which lists the
+sets whose pods would restart. See docs/getting-started/switch-back.md.
 ";
 
 /// Returns the release notes as Markdown: the changelog's section for `version`, or else its

@@ -134,14 +134,17 @@ fn ds_and_scaler_declare_names_columns_and_subresources() {
     assert_eq!(
         ds["spec"]["versions"][0]["additionalPrinterColumns"],
         json!([
-            {"name": "Ready", "type": "integer", "jsonPath": ".status.readyReplicas"},
-            {"name": "Desired", "type": "integer", "jsonPath": ".status.desiredReplicas"},
-            {"name": "Up-to-date", "type": "integer", "jsonPath": ".status.updatedReplicas"},
+            {"name": "Slices", "type": "integer", "jsonPath": ".spec.slices"},
+            {"name": "Updated", "type": "integer", "jsonPath": ".status.updatedSlices"},
+            {"name": "Updating", "type": "integer", "jsonPath": ".status.updatingSlices"},
+            {"name": "Available", "type": "string", "jsonPath": ".status.conditions[?(@.type==\"Available\")].status"},
             {"name": "Roles", "type": "string", "jsonPath": ".status.roleSummary"},
             {"name": "Status", "type": "string", "jsonPath": ".status.state"},
+            {"name": "Revision", "type": "string", "jsonPath": ".status.targetRevision", "priority": 1},
             {"name": "Age", "type": "date", "jsonPath": ".metadata.creationTimestamp"},
-            {"name": "Slices", "type": "integer", "jsonPath": ".spec.slices", "priority": 1},
-            {"name": "Available", "type": "string", "jsonPath": ".status.conditions[?(@.type==\"Available\")].status", "priority": 1},
+            {"name": "Ready", "type": "integer", "jsonPath": ".status.readyReplicas", "priority": 1},
+            {"name": "Desired", "type": "integer", "jsonPath": ".status.desiredReplicas", "priority": 1},
+            {"name": "Up-to-date", "type": "integer", "jsonPath": ".status.updatedReplicas", "priority": 1},
             {"name": "Progressing", "type": "string", "jsonPath": ".status.conditions[?(@.type==\"Progressing\")].status", "priority": 1},
             {"name": "Reason", "type": "string", "jsonPath": ".status.conditions[?(@.type==\"Progressing\")].reason", "priority": 1},
         ])
@@ -384,6 +387,7 @@ fn schemas_have_no_lws_format_and_only_the_intended_object_defaults() {
             let format = schema["format"].as_str().unwrap_or_default();
             assert!(!format.starts_with("lws-"), "{file} {path}");
             let expected = match path.rsplit('.').next() {
+                _ if file == DS && path == ".spec.rolloutStrategy" => None,
                 Some("rolloutStrategy") => Some(json!({"type": "RollingUpdate"})),
                 Some("rollingUpdateConfiguration") => Some(json!({})),
                 _ if path == ".status" => return,

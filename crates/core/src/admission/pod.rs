@@ -19,9 +19,9 @@ use object::{MemberRole, SubmittedPod};
 use placement::{Colocation, PlacementUnit, add_exclusive_terms};
 use serde_json::{Value, json};
 use thiserror::Error;
-pub(super) use tpu::requests_tpus;
+pub(super) use tpu::{has_own_hosts, requests_tpus};
 
-use crate::model::identity::{group_key, hash_group_key, short_key, subgroup_index, subgroup_key};
+use crate::model::identity::{Subgroups, group_key, hash_group_key, short_key, subgroup_key};
 use crate::model::json::{list_at, str_at};
 use crate::model::state::{self, Annotated};
 use crate::model::{Capabilities, ObjectKey};
@@ -237,7 +237,13 @@ fn identify_worker(pod: &mut SubmittedPod<'_>, size: i64) -> Result<(), Denial> 
     pod.set_label(label::WORKER_INDEX, ordinal.to_string());
     if needs_subgroup(pod) {
         let subgroup_size = pod.annotation_number(annotation::SUBGROUP_SIZE)?;
-        let index = subgroup_index(size, subgroup_size, ordinal.into())
+        let subgroups = Subgroups {
+            group_size: size,
+            size: subgroup_size,
+            excludes_leader: state::is_leader_excluded(pod),
+        };
+        let index = subgroups
+            .index_of(ordinal.into())
             .ok_or_else(|| pod.not_a_number("annotation", annotation::SUBGROUP_SIZE))?;
         let group = if pod.is_hash() {
             pod.label_or_empty(label::GROUP_KEY)

@@ -91,6 +91,8 @@ pub fn mutate(
         }
         if kind == Kind::LeaderWorkerSet {
             lws::default(&mut set);
+        } else {
+            lws::default_roles(&mut set);
         }
     }
     Ok(MutatedSet {
@@ -121,6 +123,9 @@ pub fn validate(
     if !is_terminating(new) && !requester::is_controller(field_manager) {
         write_back::warn_of_removed_fields(kind, new, old, &mut errors);
         overrides::check(kind, new, old, &mut errors);
+        if kind == Kind::LeaderWorkerSet {
+            lws::warn_of_deprecated_annotations(new, &mut errors);
+        }
         if errors.is_empty() {
             pod_limits::check(new, old, &mut errors);
         }

@@ -26,10 +26,11 @@
 //! 8. `planner/rename.rs`: the pairing of removed roles with added ones.
 //!
 //! `slice/concurrency.rs` decides which slices stop their rollout, and `planner/stopped.rs` scales
-//! those slices.
+//! those slices. `canary.rs` finds the slices that a canary stops.
 //!
 //! `sub_roles/` and `scale_delay.rs` matter only for roles that have sub-roles.
 
+mod canary;
 pub mod children;
 mod claims;
 mod events;

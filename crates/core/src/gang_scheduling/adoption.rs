@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::label;
 
 use super::native::names::split_random_suffix;
@@ -14,7 +13,7 @@ use super::volcano::names as volcano;
 use crate::model::{CompactMap, Kind, Lws, Meta, Pod, PodGroup, Workload, state};
 use crate::plan::Step;
 use crate::plan::ownership::{
-    adopt, adopt_by_lws, adopt_or_delete, controller_reference, delete_orphan, is_named_after,
+    adopt, adopt_or_delete, controller_reference, delete_orphan, is_named_after,
 };
 
 /// Leader pods by group index.
@@ -93,15 +92,11 @@ fn pod_group(lws: &Lws, group: &PodGroup) -> Option<Step> {
     Some(adopt(Kind::PodGroup, meta, owners))
 }
 
-/// Adopts a Volcano PodGroup for its LeaderWorkerSet or leader, or deletes it if that leader is
-/// gone.
+/// Adopts a Volcano PodGroup for its leader, or deletes it if that leader is gone.
 fn volcano_group(lws: &Lws, leaders: &LeadersByIndex<'_>, meta: &Meta) -> Option<Step> {
     let index = meta.label(label::GROUP_INDEX);
     if *meta.key.name != volcano::name(&lws.key().name, index, meta.label(label::REVISION)) {
         return None;
-    }
-    if lws.spec.scheduling.is_some() && lws.spec.group_identity() == GroupIdentity::Ordinal {
-        return Some(adopt_by_lws(Kind::VolcanoPodGroup, meta, lws));
     }
     let leader = leaders
         .get(index)

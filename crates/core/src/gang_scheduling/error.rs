@@ -14,6 +14,9 @@ pub enum SchedulingReason {
     /// The settings are invalid, or conflict with immutable fields of an existing object.
     #[strum(serialize = "InvalidSchedulingConfiguration")]
     Invalid,
+    /// The API server has stored the Workload without its topology constraints.
+    #[strum(serialize = "SchedulingConstraintsDropped")]
+    ConstraintsDropped,
     /// The Workload cannot be written, or has another owner.
     WorkloadCreateFailed,
     /// A PodGroup cannot be written, or has another owner.
@@ -97,13 +100,6 @@ impl SchedulingError {
         Self::new(
             SchedulingReason::ApiNotAvailable,
             "the API server does not serve PodGroup of scheduling.volcano.sh/v1beta1",
-        )
-    }
-
-    pub(crate) fn pod_group_missing(name: &str) -> Self {
-        Self::new(
-            SchedulingReason::PodGroupCreateFailed,
-            format!("PodGroup {name} does not exist yet"),
         )
     }
 

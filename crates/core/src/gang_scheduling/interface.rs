@@ -26,21 +26,7 @@ pub(crate) struct LwsInput<'a> {
     /// The annotations of the existing leader pod template, or of a leader restored from a backup.
     /// They name the Workload in use.
     pub leader_annotations: Option<&'a CompactMap>,
-    /// The desired state of the leader StatefulSet, or `None` with `groupIdentity: Hash`.
-    pub ordinals: Option<Ordinals<'a>>,
     pub now: Timestamp,
-}
-
-/// The desired state of the leader StatefulSet, which predicts the leaders that will exist.
-pub(crate) struct Ordinals<'a> {
-    pub replicas: u32,
-    pub partition: u32,
-    /// The revision label of leaders at or above the partition.
-    pub revision: &'a str,
-    /// The revision label for a leader below the partition that has yet to be created.
-    pub previous_revision: &'a str,
-    /// Returns the spec for a revision label, or `None` if the current spec applies.
-    pub spec_at: &'a dyn Fn(&str) -> Result<Option<LeaderWorkerSetSpec>, SchedulingError>,
 }
 
 impl LwsInput<'_> {

@@ -61,7 +61,7 @@ impl From<DisaggregatedSet> for Ds {
         }
         Self {
             meta: Meta::filtered_for_ds(&ds.metadata),
-            spec: ds.spec,
+            spec: super::migrations::ds_spec(ds.spec),
             status: super::migrations::ds_status(ds.status.unwrap_or_default()),
             unsupported: Unsupported::default(),
         }

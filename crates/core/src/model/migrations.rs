@@ -6,6 +6,7 @@
 //! | Stored by | Lacks or has |
 //! |---|---|
 //! | Upstream, and 1.0.0-lws.1 | No `status.record`, so the conditions tell the same facts |
+//! | 1.0.0-lws.2 and earlier | `spec.maxConcurrentSliceUpdates` for `rolloutStrategy.maxConcurrentSlices` |
 //! | 0.9.0 | Also other names for two status fields, two annotations and a condition |
 //!
 //! A missing annotation `replacements` needs no conversion, because every reconcile derives its
@@ -13,7 +14,7 @@
 // Test: the simulator's suite `upgrades`.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
-use lws_api::disaggregatedset::DisaggregatedSetStatus;
+use lws_api::disaggregatedset::{DisaggregatedSetSpec, DisaggregatedSetStatus};
 use lws_api::leaderworkerset::LeaderWorkerSetStatus;
 use lws_api::names::annotation;
 use lws_api::record::{RolloutPhase, StatusRecord, WriteFailure};
@@ -54,6 +55,16 @@ pub(super) fn lws_status(mut status: LeaderWorkerSetStatus) -> LeaderWorkerSetSt
         status.record = lws_record(&status.conditions);
     }
     status
+}
+
+/// Converts the spec of a DisaggregatedSet. lws never writes a spec, so the former field stays in the
+/// stored object until the user removes it.
+pub fn ds_spec(mut spec: DisaggregatedSetSpec) -> DisaggregatedSetSpec {
+    if let Some(limit) = spec.max_concurrent_slice_updates.take() {
+        let strategy = spec.rollout_strategy.get_or_insert_default();
+        strategy.max_concurrent_slices.get_or_insert(limit);
+    }
+    spec
 }
 
 /// Converts the status of a DisaggregatedSet.
@@ -178,5 +189,17 @@ mod tests {
         let stored = json!({"phase": "Idle", "available": true, "surgeEviction": false});
         let status = migrated(json!({"conditions": conditions, "record": stored}));
         assert_eq!(status["record"], stored);
+    }
+
+    #[test]
+    fn former_limit_on_slices_applies_unless_the_current_one_is_set() {
+        for (strategy, expected) in [(json!(null), 1), (json!({"maxConcurrentSlices": 2}), 2)] {
+            let stored = json!({"maxConcurrentSliceUpdates": 1, "rolloutStrategy": strategy});
+            let spec = ds_spec(serde_json::from_value(stored).unwrap());
+            assert_eq!(
+                json!(spec),
+                json!({"rolloutStrategy": {"maxConcurrentSlices": expected}})
+            );
+        }
     }
 }

@@ -68,6 +68,7 @@
 //! | LeaderWorkerSet | `status.recentFailures` | `state::recent_failures` | LWS | LWS, group, plugin | Starts a new, empty list of failures |
 //! | LeaderWorkerSet | `status.reclaims` | [`reclaims`] | capacity | capacity, LWS, group, plugin | Assumes that no group is being deleted to free its capacity, and so delays no replacement leader |
 //! | Child, ControllerRevision | `content-hash` | [`content_hash`] | DS | DS | Uses the child's revision label as its content hash |
+//! | Child | `canary-stable`, `canary-admitted-replicas` | [`is_canary_baseline`] | upstream | DS | Takes the oldest revision that has replicas as the baseline of a canary |
 //! | Child | `initial-replicas` | [`initial_replicas`] | DS | DS, LWS | Takes `spec.replicas` as the child's size outside a rollout, and deletes no volume claim in a scale-down |
 //! | Child | `original-created` | [`original_created`] | DS | DS | Orders revisions by the child's own creation time |
 //! | Child | `subrole-replicas`, `initial-subrole-replicas`, `subrole-plan`, `subrole-scale-plan` | `disaggregatedset::sub_roles` | DS | DS | If missing, assumes that the child has no sub-roles, or no planned change to them. If invalid, reports an error |
@@ -103,7 +104,7 @@ pub use self::annotated::Annotated;
 pub use self::disaggregatedset::{
     content_hash, encode_content_hash, encode_ds_paused, encode_hash_version,
     encode_initial_replicas, encode_max_unavailable, encode_original_created, has_hash_version,
-    initial_replicas, is_ds_paused, max_unavailable, original_created,
+    initial_replicas, is_canary_baseline, is_ds_paused, max_unavailable, original_created,
 };
 pub use self::group::{
     encode_eviction_request, encode_exhausted, encode_recovery_request, encode_recreate_pending,

@@ -21,7 +21,7 @@ pub enum ApiDenial {
     /// Server-side apply cannot interpret the object, for example because of duplicate list keys.
     MalformedApply,
     /// RBAC does not allow creating the object, for example because lws was upgraded without its
-    /// ClusterRole.
+    /// ClusterRole, or the requester may not write the controllers' labels.
     MissingPermission,
     /// The object would exceed a ResourceQuota.
     QuotaExceeded,
@@ -48,7 +48,7 @@ impl ApiDenial {
     pub fn from_message(message: &str) -> Self {
         if message.contains("failed to create typed patch object") {
             Self::MalformedApply
-        } else if message.contains("cannot create resource") {
+        } else if message.contains("cannot create resource") || is_by_metadata_protection(message) {
             Self::MissingPermission
         } else if message.contains("exceeded quota:") {
             if is_above_hard_limit(message) {
@@ -96,6 +96,18 @@ impl ApiDenial {
             | Self::Other => true,
         }
     }
+}
+
+/// The part of its name that the metadata protection policy has in every installation of lws or of
+/// upstream.
+pub const METADATA_PROTECTION: &str = "metadata-protection";
+
+/// Returns whether a request was denied because it writes a controller's label or annotation.
+pub fn is_by_metadata_protection(message: &str) -> bool {
+    let policy = message.split("ValidatingAdmissionPolicy '").nth(1);
+    policy
+        .and_then(|rest| rest.split_once('\''))
+        .is_some_and(|(name, _)| name.contains(METADATA_PROTECTION))
 }
 
 /// Returns whether an admission webhook or a ValidatingAdmissionPolicy has denied a request. Unlike

@@ -215,6 +215,7 @@ fn is_generated(candidate: &Value, ds: &str, slice: u32) -> bool {
     [
         same_slice(ds, slice),
         other_slices(ds, slice),
+        other_labeled_slices(ds, slice),
         other_disaggregated_sets(ds),
     ]
     .into_iter()
@@ -240,17 +241,20 @@ fn same_slice(ds: &str, slice: u32) -> Vec<LabelSelectorRequirement> {
     ]
 }
 
-/// Selects the pods of the DisaggregatedSet's other slices. A pod without a slice label belongs to
-/// slice 0, but `NotIn` would select it. So for slice 0, the selector also requires the label to
-/// exist.
+/// Selects the pods of the DisaggregatedSet's other slices.
 fn other_slices(ds: &str, slice: u32) -> Vec<LabelSelectorRequirement> {
-    let own = expression(ds_label::NAME, "In", Some(ds));
-    let other = expression(ds_label::SLICE, "NotIn", Some(&slice.to_string()));
-    if slice == 0 {
-        vec![own, expression(ds_label::SLICE, "Exists", None), other]
-    } else {
-        vec![own, other]
-    }
+    vec![
+        expression(ds_label::NAME, "In", Some(ds)),
+        expression(ds_label::SLICE, "NotIn", Some(&slice.to_string())),
+    ]
+}
+
+/// Returns the form of [`other_slices`] that slice 0 has if lws 1.0.0-lws.2 or an earlier release
+/// created it.
+fn other_labeled_slices(ds: &str, slice: u32) -> Vec<LabelSelectorRequirement> {
+    let mut expressions = other_slices(ds, slice);
+    expressions.insert(1, expression(ds_label::SLICE, "Exists", None));
+    expressions
 }
 
 /// Selects the pods of other DisaggregatedSets.
@@ -311,8 +315,8 @@ mod tests {
             (PlacementType::None, 0, "rack", (vec![], vec![])),
             (ExclusiveSlice, 0, "", (vec![], vec![])),
             (ExclusiveSlice, 1, "rack", (vec![2], vec![2])),
-            (ExclusiveSlice, 0, "rack", (vec![2], vec![3])),
-            (ExclusiveTopology, 0, "rack", (vec![2], vec![3, 3])),
+            (ExclusiveSlice, 0, "rack", (vec![2], vec![2])),
+            (ExclusiveTopology, 0, "rack", (vec![2], vec![2, 3])),
         ] {
             let counts = expression_counts(placement(kind, slice, topology));
             assert_eq!(counts, expected, "{kind:?} {slice}");

@@ -120,10 +120,6 @@ impl ChildLws<'_> {
         );
         let mut metadata = owned_metadata(&name, labels, Kind::DisaggregatedSet, &self.ds.meta);
         metadata.annotations = Some(annotations);
-        // Children do not block the foreground deletion of their DisaggregatedSet.
-        for owner in metadata.owner_references.iter_mut().flatten() {
-            owner.block_owner_deletion = None;
-        }
         metadata
     }
 

@@ -1,7 +1,7 @@
 //! The ControllerRevisions of a LeaderWorkerSet.
 //!
-//! The data and its hash use the format of the upstream Go controller (kubernetes-sigs/lws).
-//! Changing either would restart pods on upgrade.
+//! The data and its hash use the format of the upstream Go controller (kubernetes-sigs/lws), so that
+//! either controller can take over from the other.
 
 use k8s_openapi::api::apps::v1::ControllerRevision;
 use k8s_openapi::apimachinery::pkg::runtime::RawExtension;
@@ -11,8 +11,9 @@ use serde_json::{Value, json};
 
 use super::{lws_labels, owned_metadata, string_map, to_json};
 use crate::model::identity::safe_digits;
-use crate::model::{Kind, Lws, state};
+use crate::model::{Kind, Lws, decode, state};
 use crate::revision::fnv::fnv_1;
+use crate::revision::go_json;
 
 /// The maximum length of the set's name within a revision's name. The hash and the revision number
 /// must also fit in 253 characters.
@@ -64,6 +65,29 @@ pub fn canonical(data: &Value) -> String {
         .replace('&', "\\u0026")
         .replace('\u{2028}', "\\u2028")
         .replace('\u{2029}', "\\u2029")
+}
+
+/// Returns the hash that upstream gives a revision with this `data`.
+///
+/// Upstream's types add empty fields and rewrite quantities, such as `2048Mi` to `2Gi`. A template
+/// that these types cannot represent is hashed as it is.
+pub fn hash_of(data: &Value) -> String {
+    let mut data = data.clone();
+    if let Some(template) = data.pointer_mut("/spec/leaderWorkerTemplate")
+        && let Some(rewritten) = as_go_writes(template)
+    {
+        *template = rewritten;
+    }
+    revision_hash(&canonical(&data))
+}
+
+fn as_go_writes(template: &Value) -> Option<Value> {
+    let mut fields = template.as_object()?.clone();
+    let directive = fields.remove_entry("$patch");
+    let text = go_json::encode("LeaderWorkerTemplate", &fields.into())?;
+    let mut rewritten = decode::parse(&text).ok()?;
+    rewritten.as_object_mut()?.extend(directive);
+    Some(rewritten)
 }
 
 /// Hashes [serialized revision data](canonical) to at most 10 characters, for use in names and
@@ -172,5 +196,24 @@ mod tests {
             revision_name(&"a".repeat(300), "x", 1),
             format!("{}-x-1", "a".repeat(220))
         );
+    }
+
+    #[test]
+    fn spelling_of_a_template_does_not_change_the_hash() {
+        let with = |container: Value| {
+            let template = json!({"spec": {"containers": [container]}});
+            let group = json!({"size": 2, "restartPolicy": "RecreateGroupOnPodRestart", "workerTemplate": template});
+            hash_of(&revision_data(&spec(
+                json!({"leaderWorkerTemplate": group}),
+            )))
+        };
+        assert_eq!(
+            with(json!({"name": "nginx", "image": "nginx:1.27"})),
+            "59c4bf5ddd"
+        );
+        let limits =
+            |cpu, memory| with(json!({"resources": {"limits": {"cpu": cpu, "memory": memory}}}));
+        assert_eq!(limits("0.5", "2048Mi"), limits("500m", "2Gi"));
+        assert_ne!(with(json!({"future": 1})), with(json!({"future": 2})));
     }
 }

@@ -3,7 +3,7 @@
 use k8s_openapi::api::apps::v1::{StatefulSet, StatefulSetOrdinals, StatefulSetSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
-use lws_api::names::{label, role};
+use lws_api::names::{annotation, label, role};
 use serde_json::Value;
 
 use super::claims::add_claims;
@@ -14,6 +14,13 @@ use super::{
 };
 use crate::model::{Kind, Lws, Pod, PodGroupRef, state};
 
+/// The annotations of a set that belong to its revision. A group can have an older revision than the
+/// set, so its StatefulSet does not get their current values.
+const OF_REVISION: [&str; 3] = [
+    annotation::AUTO_COMPUTE_DOMAIN,
+    annotation::EXCLUSIVE_TOPOLOGY,
+    annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY,
+];
 /// The domain of the annotations that ask Reloader to restart a workload.
 const RELOADER_DOMAIN: &str = "reloader.stakater.com/";
 
@@ -49,7 +56,8 @@ pub fn worker_sts(group: &WorkerSts<'_>) -> Value {
     let mut annotations = inherit(&lws.meta.annotations, StringMap::new());
     // Keep Reloader from restarting the worker StatefulSet, because the webhook would deny that.
     // Restarting the leaders replaces the workers anyway.
-    annotations.retain(|key, _| !key.contains(RELOADER_DOMAIN));
+    annotations
+        .retain(|key, _| !key.contains(RELOADER_DOMAIN) && !OF_REVISION.contains(&key.as_str()));
     let mut sts = to_json(StatefulSet {
         metadata: ObjectMeta {
             namespace: Some(lws.key().namespace.to_string()),

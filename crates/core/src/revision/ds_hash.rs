@@ -10,6 +10,7 @@ use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
+use super::normalize::default_of;
 use super::schema_defaults::SchemaDefaults;
 use super::{normalize, without_nulls};
 use crate::model::json::{CONTAINER_LISTS, list_at_mut};
@@ -98,6 +99,7 @@ pub(crate) fn canonical_json(spec: Value) -> Value {
     }
     replace_aliases(&mut spec);
     SchemaDefaults::for_role().reduce(&mut spec);
+    drop_azure_disk_defaults(&mut spec);
     drop_empty_objects(&mut spec);
     spec
 }
@@ -139,6 +141,21 @@ fn replace_aliases(spec: &mut Value) {
     });
     if is_default {
         remove(spec, &["networkConfig"]);
+    }
+}
+
+/// Removes the defaults of `azureDisk` volumes. The CRDs of 1.0.0-lws.2 added them to stored sets,
+/// whose content hashes leave them out.
+// Test: `defaults_that_an_earlier_crd_stored_do_not_change_the_hash`.
+fn drop_azure_disk_defaults(spec: &mut Value) {
+    for template in templates(spec) {
+        for volume in list_at_mut(template, "/spec/volumes") {
+            if let Some(Value::Object(disk)) = volume.get_mut("azureDisk") {
+                disk.retain(|name, value| {
+                    default_of("azureDisk", name).is_none_or(|it| value != it)
+                });
+            }
+        }
     }
 }
 
@@ -315,5 +332,17 @@ mod tests {
             ))
         };
         assert_eq!(policy("Default"), policy("None"));
+    }
+
+    #[test]
+    fn defaults_that_an_earlier_crd_stored_do_not_change_the_hash() {
+        let with = |disk: Value| {
+            let pod = json!({"spec": {"volumes": [{"name": "v", "azureDisk": disk}]}});
+            let role = json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": pod}}});
+            hash(&[role_with("a", role)])
+        };
+        let defaulted = with(json!({"cachingMode": "ReadWrite", "kind": "Shared"}));
+        assert_eq!(defaulted, with(json!({})));
+        assert_ne!(defaulted, with(json!({"cachingMode": "None"})));
     }
 }

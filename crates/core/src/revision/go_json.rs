@@ -45,7 +45,7 @@ pub(crate) fn field_type(parent: &str, name: &str) -> Option<&'static str> {
 ///
 /// Returns `None` if Go would drop a part of the value or fail to read it, as with a pod field of a
 /// newer Kubernetes version.
-pub(super) fn encode(go_type: &str, value: &Value) -> Option<String> {
+pub(crate) fn encode(go_type: &str, value: &Value) -> Option<String> {
     let mut text = encode_value(go_type, value)?;
     // Go escapes these characters for use in HTML. They occur only within strings, so a plain
     // replacement is safe.

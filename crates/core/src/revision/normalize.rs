@@ -103,12 +103,14 @@ impl TemplatePosition {
         if is_map && is_empty {
             return true;
         }
+        if default_of(parent, name).is_some_and(|default| value == default) {
+            return true;
+        }
         if is_pointer(parent, name) {
             return false;
         }
-        // Treat an empty string, and the field's default value, like an absent field. A Go client
-        // omits an empty string, and the API server then fills in the default.
-        if value == "" || default_of(parent, name).is_some_and(|default| value == default) {
+        // Treat an empty string like an absent field, because a Go client omits it.
+        if value == "" {
             return true;
         }
         // The API server cannot tell the zero value of these fields from an absent one.
@@ -180,9 +182,11 @@ const POINTER_STRINGS: &[&str] = &[
     "volumeMode",
 ];
 
-/// Returns the CRD schema's default for a string field that is not a pointer in Go.
-fn default_of(parent: &str, name: &str) -> Option<&'static str> {
+/// Returns the value that the API server gives an absent string field of a pod.
+pub(super) fn default_of(parent: &str, name: &str) -> Option<&'static str> {
     match (parent, name) {
+        ("azureDisk", "cachingMode") => Some("ReadWrite"),
+        ("azureDisk", "kind") => Some("Shared"),
         ("ports", "protocol") => Some("TCP"),
         ("iscsi", "iscsiInterface") => Some("default"),
         ("rbd", "keyring") => Some("/etc/ceph/keyring"),
@@ -287,6 +291,10 @@ mod tests {
             (
                 json!({"spec": {"containers": [{"ports": [{"protocol": ""}]}]}}),
                 json!({"spec": {"containers": [{"ports": [{"protocol": "TCP"}]}]}}),
+            ),
+            (
+                json!({"spec": {"volumes": [{"azureDisk": {}}]}}),
+                json!({"spec": {"volumes": [{"azureDisk": {"cachingMode": "ReadWrite", "kind": "Shared"}}]}}),
             ),
             (json!({}), json!({"metadata": {"creationTimestamp": null}})),
             (

@@ -12,7 +12,7 @@ use super::ds_hash::{remove, short_sha256};
 use super::schema_defaults::SchemaDefaults;
 use super::{go_json, without_nulls};
 use crate::model::Ds;
-use crate::model::state::compute_domain;
+use crate::model::json::str_at;
 
 /// Returns upstream's `v2` revision hash of the roles of `ds`: the first 8 hex digits of the
 /// SHA-256 of Go's JSON encoding.
@@ -38,9 +38,7 @@ fn serialize(ds: &Ds) -> Option<String> {
 /// `auto-compute-domain` annotation, which [`Ds`] has copied to the role.
 fn metadata(role: &Role) -> Value {
     let metadata = role.unpack_metadata();
-    let mut annotations = metadata.annotations.unwrap_or_default();
-    annotations.retain(|key, value| !compute_domain::is_disabled(key, value));
-    json!({"labels": metadata.labels, "annotations": annotations})
+    json!({"labels": metadata.labels, "annotations": metadata.annotations})
 }
 
 /// Returns the fields of a role's spec that upstream hashes. Defaults are filled in, because
@@ -56,7 +54,24 @@ fn spec(role: &Role) -> Value {
     if spec.get("podTerminationPolicy").and_then(Value::as_str) == Some("Sequential") {
         remove(&mut spec, &["podTerminationPolicy"]);
     }
+    drop_inactive_placement(&mut spec);
     spec
+}
+
+/// Removes `placementPolicy.subGroup` unless it is exclusive, and `placementPolicy` unless either of
+/// its levels is.
+fn drop_inactive_placement(spec: &mut Value) {
+    let Some(policy) = spec.get_mut("placementPolicy") else {
+        return;
+    };
+    let [group, subgroup] =
+        ["/type", "/subGroup/type"].map(|field| str_at(policy, field) == "ExclusiveTopology");
+    if !subgroup {
+        remove(policy, &["subGroup"]);
+    }
+    if !group && !subgroup {
+        remove(spec, &["placementPolicy"]);
+    }
 }
 
 #[cfg(test)]
@@ -163,7 +178,28 @@ mod tests {
         ] {
             let text = serialize(&nginx(set, &decode)).unwrap();
             assert_eq!(text.matches(&entry).count(), roles, "{text}");
-            assert!(!text.contains("disabled"), "{text}");
         }
+    }
+
+    #[test]
+    fn opting_out_of_a_compute_domain_changes_the_hash() {
+        let slice = |value| annotated(ds_annotation::AUTO_COMPUTE_DOMAIN, value);
+        for (set, expected) in [(json!({}), "38ed6183"), (slice("enabled"), "94cbaf2d")] {
+            let hash = upstream_hash(&nginx(set, &slice("disabled")));
+            assert_eq!(hash.as_deref(), Some(expected));
+        }
+    }
+
+    #[test]
+    fn only_exclusive_levels_of_a_placement_policy_change_the_hash() {
+        let with = |policy: Value| hash(&json!({"spec": {"placementPolicy": policy}})).unwrap();
+        assert_eq!(with(json!({"type": "None"})), "69150551");
+        assert_eq!(with(json!({"subGroup": {"type": "None"}})), "69150551");
+        let mut exclusive = json!({"type": "ExclusiveTopology", "topology": "rack"});
+        let expected = with(exclusive.clone());
+        assert_ne!(expected, "69150551");
+        assert_ne!(with(json!({"subGroup": exclusive})), "69150551");
+        exclusive["subGroup"] = json!({"type": "None"});
+        assert_eq!(with(exclusive), expected);
     }
 }

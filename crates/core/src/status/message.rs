@@ -16,10 +16,13 @@ pub fn sentences(message: &str) -> usize {
 /// The remedy for a rollout whose slices each hold a part of the capacity that one of them needs.
 pub(crate) const SPLIT_CAPACITY_REMEDY: &str = "If the slices wait for each other because they \
     have split the free capacity, add capacity, or undo the rollout and repeat it with \
-    maxConcurrentSliceUpdates: 1";
+    rolloutStrategy.maxConcurrentSlices: 1";
 /// The remedy for a rollout whose last serving slice waits for slices that lack capacity.
 pub(crate) const LAST_SLICE_REMEDY: &str = "If the new groups need the capacity of the last serving \
-    slice, set maxConcurrentSliceUpdates: 100%, which interrupts serving";
+    slice, set rolloutStrategy.maxConcurrentSlices: 100%, which interrupts serving";
+/// The cause and the remedy for a rollout that a canary stops.
+pub const CANARY_STOP: &str = "The rollout stays where it is, because lws does not advance a \
+    canary; remove spec.rolloutStrategy.canary to finish it, or restore the previous templates";
 /// The remedy for a rollout whose new template selects no node.
 pub(crate) const NO_NODE_REMEDY: &str = "No node matches the new template; add such nodes, correct \
     its nodeSelector, affinity or tolerations, or undo the rollout";

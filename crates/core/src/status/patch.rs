@@ -14,6 +14,7 @@ use lws_api::leaderworkerset::LeaderWorkerSetStatus;
 use lws_api::progress::RolloutProgress;
 use lws_api::record::StatusRecord;
 use lws_api::rolescaler::DisaggregatedSetRoleScalerStatus;
+use lws_api::rollout_strategy::CanaryStatus;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -102,6 +103,10 @@ pub(crate) fn ds_status_patch(status: &DisaggregatedSetStatus) -> Value {
         ready_replicas: &'a i32,
         updated_replicas: &'a i32,
         role_summary: &'a str,
+        target_revision: &'a str,
+        updated_slices: &'a i32,
+        updating_slices: &'a i32,
+        canary: &'a Option<CanaryStatus>,
         waiting_slices: Option<&'a Vec<i32>>,
         record: Value,
         conditions: Option<&'a Vec<Condition>>,
@@ -116,6 +121,10 @@ pub(crate) fn ds_status_patch(status: &DisaggregatedSetStatus) -> Value {
         ready_replicas,
         updated_replicas,
         role_summary,
+        target_revision,
+        updated_slices,
+        updating_slices,
+        canary,
         waiting_slices,
         record,
         conditions,
@@ -133,6 +142,10 @@ pub(crate) fn ds_status_patch(status: &DisaggregatedSetStatus) -> Value {
         ready_replicas,
         updated_replicas,
         role_summary,
+        target_revision,
+        updated_slices,
+        updating_slices,
+        canary,
         waiting_slices: non_empty(waiting_slices),
         record: record_patch(record),
         conditions: non_empty(conditions),

@@ -155,6 +155,16 @@ pub(crate) fn steps(
     dry_runs.chain([quotas]).map(step).collect()
 }
 
+/// Returns whether `step` is the dry run of the worker StatefulSet of `lws`, or of one of its pods.
+pub(crate) fn is_of_workers(lws: &Lws, step: &Step) -> bool {
+    let Target { kind, key } = step.intent.target();
+    let suffix = key.name.strip_prefix(&*lws.key().name);
+    matches!(
+        (kind, suffix),
+        (Kind::StatefulSet, Some("-0")) | (Kind::Pod, Some("-0-1"))
+    )
+}
+
 /// Builds the pod `target` from the `running` spec. Returns `None` if `target` is no pod.
 fn running_pod(
     lws: &Lws,

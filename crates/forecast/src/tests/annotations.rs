@@ -194,7 +194,10 @@ fn wait_and_deadlines_cover_a_long_load() {
 #[test]
 fn slices_that_may_split_the_capacity_get_a_limit_in_their_annotation() {
     let fixture = Fixture::ds(3, ["", ""]).stored(Some(OVERRIDES_WITH_CAPACITY));
-    let expected = format!("{OVERRIDES_WITH_CAPACITY}maxConcurrentSliceUpdates: 1\n");
+    let expected = OVERRIDES_WITH_CAPACITY.replace(
+        "rolloutStrategy: {",
+        "rolloutStrategy: {maxConcurrentSlices: 1, ",
+    );
     assert_eq!(fixture.with_nodes(4, "").annotations(), [expected]);
 }
 

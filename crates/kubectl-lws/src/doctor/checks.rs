@@ -5,13 +5,14 @@ use k8s_openapi::api::admissionregistration::v1::WebhookClientConfig;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::ResourceExt;
 use lws_core::model::Cause;
-use lws_core::plan::denial::{WebhookCallError, WebhookFailure};
+use lws_core::plan::denial::{WebhookCallError, WebhookFailure, is_by_metadata_protection};
 use x509_parser::pem::Pem;
 
 use super::installation::{CRDS, DryRunResult, Installation, MUTATING, VALIDATING};
 use super::outcome::{Check, CheckStatus};
 use super::permissions::Permission;
 use super::{compute_domains, gang, webhook_rules};
+use crate::cluster::NEEDS_MANAGE_METADATA;
 use crate::manager::{Lookup, is_held, renewed};
 use crate::objects::as_cached;
 
@@ -37,7 +38,11 @@ pub fn checks(installation: &Installation) -> Vec<Check> {
         checks.extend(helm_ownership(name, lookup));
     }
     checks.extend(webhooks(installation));
-    checks.push(webhook_rules::check(installation));
+    // The switch brings the webhooks and permissions of lws, so upstream need not have them.
+    let is_upstream = installation.is_upstream();
+    if !is_upstream {
+        checks.push(webhook_rules::check(installation));
+    }
     checks.push(check_dry_run("LWS webhook", &installation.lws_dry_run));
     checks.push(check_dry_run("pod webhook", &installation.pod_dry_run));
     checks.push(secret(installation));
@@ -46,7 +51,9 @@ pub fn checks(installation: &Installation) -> Vec<Check> {
     checks.push(duplicate_installations(installation));
     checks.push(gang::check(installation));
     checks.extend(compute_domains::check(installation));
-    checks.push(permissions(installation));
+    if !is_upstream {
+        checks.push(permissions(installation));
+    }
     checks
 }
 
@@ -221,6 +228,9 @@ fn check_dry_run(area: &'static str, result: &DryRunResult) -> Check {
         DryRunResult::Mutated => Check::good(area, "responds and mutates objects"),
         DryRunResult::Unchanged => Check::broken(area, "was not called")
             .advise("check the rules and selectors of the webhook configurations"),
+        DryRunResult::Rejected(message) if is_by_metadata_protection(message) => {
+            Check::unknown(area, NEEDS_MANAGE_METADATA)
+        }
         DryRunResult::Rejected(message) => match WebhookFailure::from_message(message) {
             Some(WebhookFailure::CallFailed(error)) => {
                 Check::broken(area, message.as_str()).advise(webhook_advice(error))
@@ -392,6 +402,6 @@ fn permissions(installation: &Installation) -> Check {
     let missing: Vec<String> = missing.iter().map(Permission::to_string).collect();
     Check::broken(area, format!("the manager cannot {}", missing.join(", "))).advise(
         "reapply the ClusterRoles of this release; for workloads and podgroups, omit the kustomize \
-         component no-gang-scheduling",
+         component no-gang-scheduling; for manage-metadata, include the component metadata-protection",
     )
 }

@@ -7,11 +7,12 @@ use kube::api::{ApiResource, ListParams};
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::ds_label;
 use lws_core::model::Lws;
+use lws_core::plan::denial::is_by_metadata_protection;
 use serde_json::json;
 
 use super::outcome::Check;
 use super::stored;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, NEEDS_MANAGE_METADATA};
 use crate::dropped_fields::dropped_fields;
 use crate::output::format_error;
 
@@ -40,6 +41,9 @@ pub async fn checks(cluster: &Cluster) -> Vec<Check> {
             Ok(fields) => {
                 let fields = Vec::from_iter(fields).join(", ");
                 findings.insert(format!("{}: the cluster drops {fields}", describe(&lws)));
+            }
+            Err(error) if is_by_metadata_protection(&format_error(&error)) => {
+                return vec![Check::unknown(AREA, NEEDS_MANAGE_METADATA)];
             }
             Err(error) => errors.push(format_error(&error.context(describe(&lws)))),
         }

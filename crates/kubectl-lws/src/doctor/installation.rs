@@ -4,7 +4,7 @@
 use futures::{StreamExt, TryStreamExt, stream};
 use jiff::Timestamp;
 use k8s_openapi::api::admissionregistration::v1::{
-    MutatingWebhookConfiguration, ValidatingWebhookConfiguration,
+    MutatingWebhookConfiguration, ValidatingAdmissionPolicy, ValidatingWebhookConfiguration,
 };
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::authorization::v1::SubjectAccessReview;
@@ -17,6 +17,7 @@ use kube::core::Selector;
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::{env, label};
 use lws_core::model::{DisabledFeatures, Kind};
+use lws_core::plan::denial::METADATA_PROTECTION;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -88,6 +89,17 @@ pub struct Installation {
 }
 
 impl Installation {
+    /// Returns whether the LeaderWorkerSet CRD is upstream's, which lacks the policies of lws.
+    pub fn is_upstream(&self) -> bool {
+        let Some(Ok(Some(crd))) = self.crds.first() else {
+            return false;
+        };
+        let spec = "/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties";
+        json!(crd)
+            .pointer(spec)
+            .is_some_and(|fields| fields.get("failurePolicy").is_none())
+    }
+
     /// Returns the features that are on by default, but that the configuration or the flags switch
     /// off.
     pub fn disabled_features(&self) -> DisabledFeatures {
@@ -258,7 +270,10 @@ async fn missing_permissions(
         .unwrap_or("default");
     let user = format!("system:serviceaccount:{namespace}:{account}");
     let reviews: Api<SubjectAccessReview> = Api::all(cluster.client.clone());
-    let required = permissions::required(settings).map_err(|error| error.to_string())?;
+    let mut required = permissions::required(settings).map_err(|error| error.to_string())?;
+    if has_metadata_protection(&cluster.client).await {
+        required.push(Permission::manage_metadata());
+    }
     let (reviews, user) = (&reviews, &user);
     stream::iter(required)
         .map(|permission| async move {
@@ -274,6 +289,17 @@ async fn missing_permissions(
         .try_collect()
         .await
         .map_err(error_message)
+}
+
+/// Returns whether the metadata protection policy exists, and this user may list it.
+async fn has_metadata_protection(client: &Client) -> bool {
+    let api = Api::<ValidatingAdmissionPolicy>::all(client.clone());
+    let policies = api.list_metadata(&ListParams::default()).await;
+    let mut names = policies
+        .into_iter()
+        .flatten()
+        .filter_map(|it| it.metadata.name);
+    names.any(|name| name.contains(METADATA_PROTECTION))
 }
 
 fn review(user: &str, permission: &Permission) -> SubjectAccessReview {

@@ -41,6 +41,16 @@ pub struct Permission {
 }
 
 impl Permission {
+    /// Returns the permission for which the metadata protection policy asks.
+    pub fn manage_metadata() -> Self {
+        Self {
+            group: "leaderworkerset.x-k8s.io".to_owned(),
+            resource: "leaderworkersets".to_owned(),
+            name: None,
+            verb: "manage-metadata".to_owned(),
+        }
+    }
+
     /// Returns the request to ask about in a SubjectAccessReview.
     pub fn attributes(&self) -> ResourceAttributes {
         let (resource, subresource) = self

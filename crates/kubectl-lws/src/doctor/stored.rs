@@ -13,7 +13,8 @@ use crate::objects;
 use crate::schema;
 
 const AREA: &str = "stored objects";
-const ADVICE: &str = "change or remove these fields before you install the CRDs of this version";
+const ADVICE: &str = "lws supports the fields of upstream v1.1.0; do not install its CRDs while a set \
+    depends on these fields, because losing one can restart pods";
 
 /// Returns one check for each incompatible field, or a single passing check if there is none.
 pub async fn checks(cluster: &Cluster) -> Vec<Check> {
@@ -48,9 +49,19 @@ async fn check_kind(cluster: &Cluster, resource: &ApiResource) -> Result<Vec<Che
         let object = decoded.object;
         let (namespace, name) = (object.namespace().unwrap_or_default(), object.name_any());
         let spec = object.data.get("spec").unwrap_or(&Value::Null);
-        for problem in schema::incompatibilities(kind, spec)? {
-            let found = format!("{kind} {namespace}/{name}: {problem}");
-            checks.push(Check::warning(AREA, found));
+        let violations = schema::incompatibilities(kind, spec)?;
+        for path in violations.unknown {
+            checks.push(Check::broken(
+                AREA,
+                format!("{kind} {namespace}/{name}: would drop {path}"),
+            ));
+        }
+        // A stored value that the schema rejects is kept, and only its changes are denied.
+        for error in violations.errors.iter() {
+            checks.push(Check::warning(
+                AREA,
+                format!("{kind} {namespace}/{name}: would reject {error}"),
+            ));
         }
     }
     if let Some(last) = checks.last_mut() {

@@ -1,6 +1,7 @@
 //! Lists what to do before the upstream controller (kubernetes-sigs/lws) takes over again.
 
 mod release;
+mod unsupported;
 
 use std::collections::BTreeSet;
 
@@ -10,7 +11,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::api::{ApiResource, DynamicObject, ListParams};
 use lws_api::disaggregatedset::DisaggregatedSet;
-use lws_api::extensions::{PLACEMENT_POLICY, added_fields, specs};
+use lws_api::extensions::specs;
 use lws_api::names::{
     CLAIMS_FINALIZER, GROUP_READY, REPLACEMENT_GATE, annotation, ds_annotation, ds_label, label,
     role,
@@ -18,12 +19,11 @@ use lws_api::names::{
 use lws_core::controllers::disaggregatedset::revision::upstream_hash;
 use lws_core::model::json::list_at;
 use lws_core::model::state::Annotated as _;
-use lws_core::model::state::compute_domain::{is_per_group, is_per_slice};
 use lws_core::model::state::replacements::{self, Cause};
 use lws_core::model::{Ds, Meta, state};
 use lws_core::status::conditions::{
     NODE_LOST, PODS_FAILING, PODS_STUCK, QUOTA_EXCEEDED, RECONCILING, RECREATION_DELAYED,
-    REPLICA_FAILURE, STALLED, SURGE_EVICTION,
+    REPLICA_FAILURE, STALLED, SURGE_EVICTION, UPDATE_IN_PROGRESS,
 };
 use serde_json::{Value, json};
 use x509_parser::pem::Pem;
@@ -108,7 +108,7 @@ pub async fn checks(
         return vec![Check::broken(AREA, found).advise("return to v0.10")];
     }
     let mut checks = match Objects::read(cluster).await {
-        Ok(objects) => [outcomes(&objects, release), obstacles(&objects)].concat(),
+        Ok(objects) => [outcomes(&objects, release), obstacles(&objects, release)].concat(),
         Err(error) => vec![Check::request_failed(AREA, error)],
     };
     checks.extend(certificate(installation));
@@ -141,6 +141,8 @@ fn outcomes(objects: &Objects, release: Release) -> Vec<Check> {
             let facts = SetFacts {
                 has_recent_revision: state::has_hash_version(&ds.meta),
                 is_renamed: is_renamed(&ds, &children),
+                is_rolling_out: revisions(&ds, &children).len() > 1
+                    || awaits_rollout(&ds, &children),
                 ..facts(&json!(set))
             };
             checks.extend(describe("DisaggregatedSet", set, facts, release));
@@ -149,17 +151,18 @@ fn outcomes(objects: &Objects, release: Release) -> Vec<Check> {
     checks
 }
 
-fn obstacles(objects: &Objects) -> Vec<Check> {
-    type FindObstacles = fn(&Value) -> Vec<Obstacle>;
-    let kinds: [(_, _, FindObstacles); 4] = [
-        ("LeaderWorkerSet", &objects.sets, in_set),
-        ("DisaggregatedSet", &objects.disaggregated_sets, in_set),
+fn obstacles(objects: &Objects, release: Release) -> Vec<Check> {
+    type FindObstacles<'a> = &'a dyn Fn(&Value) -> Vec<Obstacle>;
+    let of_set = |set: &Value| [in_set(set), unsupported::find(set, release)].concat();
+    let kinds: [(_, _, FindObstacles<'_>); 4] = [
+        ("LeaderWorkerSet", &objects.sets, &of_set),
+        ("DisaggregatedSet", &objects.disaggregated_sets, &of_set),
         (
             "StatefulSet",
             &objects.leader_stateful_sets,
-            in_leader_stateful_set,
+            &in_leader_stateful_set,
         ),
-        ("Pod", &objects.pending_leaders, in_leader),
+        ("Pod", &objects.pending_leaders, &in_leader),
     ];
     let mut checks = Vec::new();
     for (kind, all, find) in kinds {
@@ -227,25 +230,39 @@ fn facts(set: &Value) -> SetFacts {
             .iter()
             .find(|(_, is_set)| *is_set)
             .map(|(name, _)| *name),
+        newest_feature: unsupported::newest_feature(set),
+        is_rolling_out: list_at(set, "/status/conditions")
+            .iter()
+            .any(|it| it["type"] == UPDATE_IN_PROGRESS && it["status"] == "True"),
         has_claim_templates: all().any(|spec| claims(spec) > 0),
         ..SetFacts::default()
     }
 }
 
-/// Returns whether upstream v1.0.0 would compute a revision hash for `ds` that none of its children
-/// has. Upstream would then start a rollout.
+/// Returns whether upstream v1 would compute a revision hash for `ds` that none of its children has.
+/// Upstream would then start a rollout.
 fn is_renamed(ds: &Ds, children: &[Meta]) -> bool {
     // Without the `revision-hash-version` annotation, the set still runs a revision from an early
     // upstream version. Upstream keeps the hash of that revision, so it starts no rollout.
-    if !state::has_hash_version(&ds.meta) {
+    if !state::has_hash_version(&ds.meta) || awaits_rollout(ds, children) {
         return false;
     }
-    let revisions: BTreeSet<&str> = children
-        .iter()
-        .filter(|child| child.is_controlled_by(&ds.meta.uid))
-        .map(|child| child.label(ds_label::REVISION))
-        .collect();
+    let revisions = revisions(ds, children);
     upstream_hash(ds).is_none_or(|name| !revisions.is_empty() && !revisions.contains(name.as_str()))
+}
+
+/// Returns whether the rollout to the templates of `ds` has yet to start, as in a pause or a canary.
+fn awaits_rollout(ds: &Ds, children: &[Meta]) -> bool {
+    let (target, revisions) = (&ds.status.target_revision, revisions(ds, children));
+    !target.is_empty() && !revisions.is_empty() && !revisions.contains(target.as_str())
+}
+
+/// Returns the revision labels of the `children` that `ds` controls.
+fn revisions<'a>(ds: &Ds, children: &'a [Meta]) -> BTreeSet<&'a str> {
+    let own = children
+        .iter()
+        .filter(|child| child.is_controlled_by(&ds.meta.uid));
+    own.map(|child| child.label(ds_label::REVISION)).collect()
 }
 
 fn describe(kind: &str, set: &DynamicObject, facts: SetFacts, release: Release) -> Vec<Check> {
@@ -258,6 +275,10 @@ fn describe(kind: &str, set: &DynamicObject, facts: SetFacts, release: Release) 
                  before it starts one";
     let check = |outcome| match outcome {
         ReleaseEffect::Stays => Check::good(AREA, found("keeps its pods")),
+        ReleaseEffect::ContinuesRollout => warning(
+            "continues its rollout or canary, which can replace old pods",
+            "to avoid that, finish or undo the rollout first",
+        ),
         ReleaseEffect::Rolls => warning("replaces its pods in a rollout", surge),
         ReleaseEffect::RollsWithNewClaims => warning(
             "replaces its pods, and gives them empty volumes",
@@ -265,7 +286,7 @@ fn describe(kind: &str, set: &DynamicObject, facts: SetFacts, release: Release) 
         ),
         ReleaseEffect::MayDrop(field) => warning(
             &format!("may lack {field}, and then restarts or removes its pods"),
-            "return to v1.0.0, or first replace the set with one that does not use this field",
+            "return to v1.1, or first replace the set with one that does not use it",
         ),
         ReleaseEffect::NeedsPatchRelease => warning(
             "is known to run Hash identity only from v0.11.1",
@@ -355,24 +376,7 @@ fn in_set(set: &Value) -> Vec<Obstacle> {
              denies or rolls out an update without it",
         ));
     }
-    if is_per_group(set)
-        || is_per_slice(set)
-        || list_at(set, "/spec/roles").iter().any(is_per_group)
-    {
-        obstacles.push((
-            "it asks for ComputeDomains".to_owned(),
-            "opt out, which starts a rollout; upstream v1.0.0 neither creates nor deletes them",
-        ));
-    }
     let spec = set.get("spec").unwrap_or(&Value::Null);
-    for field in added_fields(spec) {
-        let advice = if field.name == PLACEMENT_POLICY {
-            "replace it with the exclusive-topology annotations; in a role, this starts a rollout"
-        } else {
-            "remove it, which restarts no pod"
-        };
-        obstacles.push((format!("upstream lacks {field}"), advice));
-    }
     if specs(spec).any(|(_, spec)| needs_group_ready(spec)) {
         obstacles.push((
             "a pod template lists the group-ready readiness gate".to_owned(),
@@ -511,8 +515,6 @@ mod tests {
         for (key, value, count) in [
             (annotation::PAUSED, "true", 1),
             (ds_annotation::PAUSED, "false", 0),
-            (ds_annotation::AUTO_COMPUTE_DOMAIN, "enabled", 1),
-            (annotation::AUTO_COMPUTE_DOMAIN, "disabled", 0),
             (annotation::OVERRIDES, "capacityPolicy: {}", 1),
             (annotation::OVERRIDES, "groupIdentity: Hash", 2),
             (annotation::GROUP_IDENTITY, "Hash", 1),
@@ -527,40 +529,21 @@ mod tests {
     }
 
     #[test]
-    fn lists_a_role_that_asks_for_compute_domains() {
-        for (value, count) in [("enabled", 1), ("disabled", 0)] {
-            let metadata = json!({"annotations": {annotation::AUTO_COMPUTE_DOMAIN: value}});
-            let roles = json!([{"name": "a"}, {"name": "b", "metadata": metadata}]);
-            let set = json!({"spec": {"roles": roles}});
-            assert_eq!(in_set(&set).len(), count, "{value}");
-        }
-    }
-
-    #[test]
-    fn lists_unfinished_rollouts_and_what_upstream_lacks() {
+    fn lists_unfinished_rollouts_and_readiness_gates() {
         let condition =
             |name: &str| json!({"status": {"conditions": [{"type": name, "status": "True"}]}});
         let gated_leaders = |identity: &str| {
             let group = json!({"leaderTemplate": gated()});
             json!({"spec": {"groupIdentity": identity, "leaderWorkerTemplate": group}})
         };
-        let role = json!({"name": "a", "spec": {"minReadySeconds": 1}});
         for (set, expected) in [
             (condition("Available"), vec![]),
             (condition(RECONCILING), vec!["Reconciling is True"]),
             (condition(SURGE_EVICTION), vec!["SurgeEviction is True"]),
-            (
-                json!({"spec": {"placementPolicy": {}}}),
-                vec!["upstream lacks spec.placementPolicy"],
-            ),
             (gated_leaders("Hash"), vec![]),
             (
                 gated_leaders("Ordinal"),
                 vec!["a pod template lists the group-ready readiness gate"],
-            ),
-            (
-                json!({"spec": {"roles": [role], "placementPolicy": {}}}),
-                vec!["upstream lacks spec.roles[a].spec.minReadySeconds"],
             ),
         ] {
             assert_eq!(problems(in_set(&set)), expected, "{set}");
@@ -588,6 +571,8 @@ mod tests {
         let (current, legacy) = (set(&version, json!({})), set(&json!({}), json!({})));
         let unreadable = set(&version, json!({"future": true}));
         let name = upstream_hash(&current).unwrap();
+        let mut stopped = current.clone();
+        stopped.status.target_revision.clone_from(&name);
         for (ds, children, expected) in [
             (&current, vec![child("pd-uid", &name)], 0),
             (&current, vec![child("other-uid", "a")], 0),
@@ -596,6 +581,7 @@ mod tests {
                 vec![child("pd-uid", "a"), child("other-uid", &name)],
                 1,
             ),
+            (&stopped, vec![child("pd-uid", "a")], 0),
             (&legacy, vec![child("pd-uid", "a")], 0),
             (&unreadable, vec![child("pd-uid", "a")], 1),
         ] {
@@ -636,13 +622,16 @@ VuvrC5KB/t6hspRj22HSTaCdX32kbwOmva6SW/2+RWDR+hOFTvUc0A==
             let entry = replacements::Replacement::new("llm-0", cause, Default::default());
             let (key, value) = replacements::encode(&[entry]);
             let leaders = json!({"metadata": {"name": "llm", "annotations": {key: value}}});
-            let checks = obstacles(&Objects {
-                sets: Vec::new(),
-                children: Vec::new(),
-                disaggregated_sets: Vec::new(),
-                leader_stateful_sets: vec![from_json(leaders)],
-                pending_leaders: Vec::new(),
-            });
+            let checks = obstacles(
+                &Objects {
+                    sets: Vec::new(),
+                    children: Vec::new(),
+                    disaggregated_sets: Vec::new(),
+                    leader_stateful_sets: vec![from_json(leaders)],
+                    pending_leaders: Vec::new(),
+                },
+                Release::V1_1,
+            );
             assert_eq!(checks.len(), usize::from(remedy.is_some()), "{cause:?}");
             for (check, remedy) in checks.into_iter().zip(remedy) {
                 assert_eq!(check.status, CheckStatus::Broken);

@@ -236,7 +236,7 @@ fn edit(change: PolicyChange) -> String {
             "In each role and sub-role, set maxUnavailable: 0, and maxSurge to at least 1".into()
         }
         PolicyChange::RollInPlace => "Set maxSurge: 0 and maxUnavailable: 1".into(),
-        PolicyChange::UpdateOneSlice => "Set maxConcurrentSliceUpdates: 1".into(),
+        PolicyChange::UpdateOneSlice => "Set rolloutStrategy.maxConcurrentSlices: 1".into(),
     }
 }
 
@@ -284,9 +284,9 @@ fn commented(field: &str) -> Vec<String> {
         "rolloutStrategy" if has("maxUnavailable: 0") => {
             "a rollout starts a new group first".to_owned()
         }
+        "rolloutStrategy" if !has("maxUnavailable") => "limits the slices in a rollout".to_owned(),
         "rolloutStrategy" => "a rollout stops an old group first".to_owned(),
         "progressDeadlineSeconds" => "stops a rollout that is stuck".to_owned(),
-        "maxConcurrentSliceUpdates" => "limits the slices in a rollout".to_owned(),
         _ => return vec![format!("  {field},")],
     };
     let with_comment = |text: &str| format!("  {text:<FIELD_WIDTH$} # {effect}");

@@ -78,7 +78,7 @@ pub fn describe(outcome: &PredictedOutcome) -> String {
             age(*wait_seconds)
         ),
         PredictedOutcome::Degraded => "Keeps serving, with fewer groups.".into(),
-        PredictedOutcome::Paused => "Does not update groups below the partition.".into(),
+        PredictedOutcome::Paused => "Stops at the partition or canary.".into(),
         PredictedOutcome::WaitsForCapacity => {
             "Waits for capacity; the old groups keep serving.".into()
         }

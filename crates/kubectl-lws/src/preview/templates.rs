@@ -3,14 +3,14 @@
 use anyhow::Result;
 use k8s_openapi::api::core::v1::ResourceQuota;
 use kube::api::{Api, ApiResource, GroupVersionKind, ListParams};
-use lws_core::plan::denial::ApiDenial;
+use lws_core::plan::denial::{ApiDenial, is_by_metadata_protection};
 use lws_core::restart::first_slice;
 use lws_core::status::template_check;
 use serde_json::{Value, json};
 
 use super::decode::{ds, lws};
 use super::fetch::create;
-use crate::cluster::{Cluster, Kind};
+use crate::cluster::{Cluster, Kind, NEEDS_MANAGE_METADATA};
 use crate::dropped_fields::dropped_fields;
 
 /// A placeholder for the revision label of the workloads and pods.
@@ -46,7 +46,11 @@ pub async fn check(
             if is_caused_by_template(status.code, ApiDenial::from_message(message)) {
                 return Ok(Some(rejection(message)));
             }
-            let warning = format!("the dry run of a pod template is inconclusive: {message}");
+            let warning = if is_by_metadata_protection(message) {
+                format!("the dry run of the pod templates is {NEEDS_MANAGE_METADATA}")
+            } else {
+                format!("the dry run of a pod template is inconclusive: {message}")
+            };
             if !warnings.contains(&warning) {
                 warnings.push(warning);
             }

@@ -250,18 +250,18 @@ fn forecast_warns_if_all_slices_can_be_down_at_once() {
         ("slices: 3", "slices: 3", Outage::Never),
         (
             "slices: 3",
-            "slices: 3, maxConcurrentSliceUpdates: 3",
+            "slices: 3, rolloutStrategy: {maxConcurrentSlices: 3}",
             Outage::Always,
         ),
         (
             "slices: 3",
-            "slices: 3, maxConcurrentSliceUpdates: 1",
+            "slices: 3, rolloutStrategy: {maxConcurrentSlices: 1}",
             Outage::Never,
         ),
         // The added slices do not serve yet.
         (
             "slices: 1",
-            "slices: 3, maxConcurrentSliceUpdates: 1",
+            "slices: 3, rolloutStrategy: {maxConcurrentSlices: 1}",
             Outage::Always,
         ),
     ] {

@@ -7,7 +7,7 @@ use json_patch::Patch;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 use kube::ResourceExt;
-use lws_api::disaggregatedset::DisaggregatedSet;
+use lws_api::disaggregatedset::{DisaggregatedSet, ReplicaStatus};
 use lws_api::failure::RecentFailure;
 use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSet};
 use lws_api::names::label;
@@ -215,16 +215,21 @@ pub fn summary<'a>(
 
 pub fn ds_summary(object: &DisaggregatedSet) -> Summary {
     let status = object.status.clone().unwrap_or_default();
+    // Add up the roles, because upstream's controller writes no totals.
+    let sum = |count: fn(&ReplicaStatus) -> i32| {
+        let counts = status.role_statuses.iter().map(|role| count(&role.total));
+        counts.fold(0, i32::saturating_add)
+    };
     Summary {
         kind: Kind::DisaggregatedSet,
         namespace: object.namespace().unwrap_or_default(),
         name: object.name_any(),
         identity: None,
         state: state_word(&status.state),
-        desired: status.desired_replicas,
-        ready: status.ready_replicas,
+        desired: sum(|role| role.desired_replicas.unwrap_or(0)),
+        ready: sum(|role| role.ready_replicas),
         available: None,
-        updated: status.updated_replicas,
+        updated: sum(|role| role.updated_replicas),
         conditions: true_conditions(&status.conditions),
         surge_eviction: None,
         replacements: Vec::new(),

@@ -55,7 +55,7 @@ pub struct DsReport {
     /// it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// Why a rollout waits, if it is paused or limited by `maxConcurrentSliceUpdates`.
+    /// Why a rollout waits, if it is paused or limited by `maxConcurrentSlices`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wait: Option<String>,
     /// The JSON patch that raises `maxUnavailable`, if the rollout waits for capacity.

@@ -183,7 +183,8 @@ Revision r1, created 90s ago: vllm:1
 
 #[test]
 fn lists_both_kinds_of_set_with_their_state() {
-    let status = json!({"desiredReplicas": 3, "readyReplicas": 2, "state": "NotServing"});
+    let roles = [("prefill", 1, 0), ("decode", 2, 2)].map(|(name, desired, ready)| json!({"name": name, "desiredReplicas": desired, "readyReplicas": ready}));
+    let status = json!({"roleStatuses": roles, "state": "NotServing"});
     let ds = json!({"metadata": {"namespace": "demo", "name": "pd"}, "spec": {}, "status": status});
     let sets = [
         summary(&healthy().lws, None, healthy().now),

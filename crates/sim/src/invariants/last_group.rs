@@ -123,7 +123,10 @@ fn may_stop(store: &Store, pod: &Commit) -> bool {
     }
     store.list(Kind::DisaggregatedSet).any(|(_, ds)| {
         let spec = &ds["spec"];
-        (number(spec, "/slices") <= 1 || !spec["maxConcurrentSliceUpdates"].is_null())
+        (number(spec, "/slices") <= 1
+            || spec
+                .pointer("/rolloutStrategy/maxConcurrentSlices")
+                .is_some())
             && elements(&spec["roles"]).all(|role| covers_all(&role["spec"]))
     })
 }

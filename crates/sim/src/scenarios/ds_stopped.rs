@@ -17,7 +17,7 @@ pub fn scenarios() -> Vec<Scenario> {
         ..DsSpec::uniform(&[1, 1], (0, 1))
     };
     let mut manifest = three_slices.manifest();
-    manifest["spec"]["maxConcurrentSliceUpdates"] = json!(1);
+    manifest["spec"]["rolloutStrategy"] = json!({"maxConcurrentSlices": 1});
     let one_at_a_time = || Case::ds(manifest.clone()).then([Settle]);
     let stalled = || one_at_a_time().then([EditDs(DsEdit::Image(0, BROKEN)), Settle]);
     let waiting_child = first_child(&three_slices).name.replacen("-0-", "-1-", 1);
@@ -33,8 +33,28 @@ pub fn scenarios() -> Vec<Scenario> {
             .then([delete_pod(&format!("{waiting_child}-0")), Settle])
             .then([EditDs(DsEdit::Replicas(1, 2))])
             .check(updates_one_slice_at_a_time)
+            .check(serving_in_slices("v1", &[("1", 2), ("2", 2)]))
+            .named("waiting_slices_recover_but_defer_scaling"),
+        stalled()
+            .then([patch_spec(
+                json!({"scalingPolicy": {"scaleUpDuringRollout": "Immediate"}}),
+            )])
+            .then([EditDs(DsEdit::Replicas(1, 2))])
+            .check(updates_one_slice_at_a_time)
             .check(serving_in_slices("v1", &[("1", 3), ("2", 3)]))
-            .named("waiting_slices_recover_and_scale"),
+            .named("waiting_slices_scale_up_if_that_is_immediate"),
+        Case::ds(three_slices.manifest())
+            .then([Settle, canary(25), images("v2"), Settle, CrashManager])
+            .then([EditDs(DsEdit::Replicas(1, 2)), EditDs(DsEdit::Slices(4))])
+            .check(serving_in_slices(
+                "v1",
+                &[("0", 2), ("1", 2), ("2", 2), ("3", 2)],
+            ))
+            .named("canary_stops_the_rollout"),
+        Case::ds(three_slices.manifest())
+            .then([Settle, canary(25), images("v2"), Settle, canary(100)])
+            .check(serving_in_slices("v2", &[("0", 2), ("1", 2), ("2", 2)]))
+            .named("rollout_finishes_once_the_canary_ends"),
         stalled()
             .then([EditDs(DsEdit::Undo)])
             .check(restarts_only_the_first_slice)
@@ -64,6 +84,14 @@ fn pause(is_paused: bool) -> UserAction {
         ds_user::key(),
         json!({"metadata": {"annotations": annotations}}),
     )
+}
+
+fn canary(percent: u32) -> UserAction {
+    patch_spec(json!({"rolloutStrategy": {"canary": {"percent": percent}}}))
+}
+
+fn patch_spec(spec: Value) -> UserAction {
+    Patch(ds_user::key(), json!({"spec": spec}))
 }
 
 /// Scales from 4 to 2 and back, before and after the deadline of a broken rollout.
@@ -128,7 +156,7 @@ fn random_pauses(rng: &mut Rng) -> Case {
     let limits = rng.choose(&[(0, 1), (1, 0), (1, 1)]);
     let mut manifest = DsSpec::uniform(&[2, 3], limits).manifest();
     manifest["spec"]["slices"] = json!(2);
-    manifest["spec"]["maxConcurrentSliceUpdates"] = json!(rng.i64(1..=2));
+    manifest["spec"]["rolloutStrategy"] = json!({"maxConcurrentSlices": rng.i64(1..=2)});
     let mut case = Case::ds(manifest).then([Settle, images("v2")]);
     for _ in 0..6 {
         let action = match rng.u64(..6) {

@@ -30,7 +30,7 @@ fn lws_fields_have_limits_and_defaults() {
         ),
         (
             "spec.networkConfig.subdomainPolicy",
-            json!({"type": "string", "default": "Shared", "enum": ["Shared", "UniquePerReplica"]}),
+            json!({"type": "string", "enum": ["Shared", "UniquePerReplica"]}),
         ),
         (
             "spec.rolloutStrategy.type",

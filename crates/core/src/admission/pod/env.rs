@@ -88,21 +88,22 @@ fn extend(container: &mut Value, before: &[Variable], after: &[Variable]) {
     container.insert("env".to_owned(), Value::Array(unique));
 }
 
-/// Returns the variables that precede the user's: those of the group, then one for each
-/// DisaggregatedSet label that the pod has.
+/// Returns the variables that precede the user's: one for each DisaggregatedSet label that the
+/// pod has, then those of the group.
 fn group_variables(pod: &SubmittedPod<'_>) -> Result<Vec<Variable>, Denial> {
     let size = state::raw_group_size(pod).unwrap_or_default().to_owned();
     let index = pod.label_or_empty(label::WORKER_INDEX).to_owned();
-    let mut variables = vec![
-        (env::LEADER_ADDRESS, leader_address(pod)?),
-        (env::GROUP_SIZE, size),
-        (env::WORKER_INDEX, index),
-    ];
+    let mut variables = Vec::new();
     for (name, key) in ds_env::ALL.into_iter().zip(ds_label::INJECTED) {
         if let Some(value) = pod.label(key) {
             variables.push((name, value.to_owned()));
         }
     }
+    variables.extend([
+        (env::LEADER_ADDRESS, leader_address(pod)?),
+        (env::GROUP_SIZE, size),
+        (env::WORKER_INDEX, index),
+    ]);
     Ok(variables)
 }
 

@@ -12,7 +12,6 @@ use crate::model::state;
 use crate::resources::affinity::{required_affinity, slice_topology};
 
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
-const AFFINITIES: [&str; 2] = ["podAffinity", "podAntiAffinity"];
 
 /// The pods that get a topology domain to themselves: a group or a subgroup.
 #[derive(Debug, Clone, Copy)]
@@ -54,8 +53,8 @@ impl Colocation {
 /// Requires the pod to share a topology domain with the pods whose `group-key` or `subgroup-key`
 /// label is `value`, and with no other group or subgroup in its namespace.
 ///
-/// Does nothing if no topology is requested, or if the pod already has both an affinity and an
-/// anti-affinity term for it.
+/// Adds no term that the pod already has: one with this topology key that selects by this label. A
+/// pod that is restored from a backup has the terms from its first admission.
 pub(super) fn add_exclusive_terms(
     pod: &mut SubmittedPod<'_>,
     level: PlacementUnit,
@@ -69,15 +68,14 @@ pub(super) fn add_exclusive_terms(
     let Some(topology) = topology.map(str::to_owned) else {
         return;
     };
-    let has_term = |affinity| {
+    let [has_affinity, has_anti_affinity] = ["podAffinity", "podAntiAffinity"].map(|affinity| {
         let terms = list_at(&pod.json, &format!("/spec/affinity/{affinity}/{REQUIRED}"));
-        terms
-            .iter()
-            .any(|term| str_at(term, "/topologyKey") == topology)
-    };
-    if AFFINITIES.iter().all(has_term) {
-        return;
-    }
+        terms.iter().any(|term| {
+            let mut expressions = list_at(term, "/labelSelector/matchExpressions").iter();
+            str_at(term, "/topologyKey") == topology
+                && expressions.any(|it| str_at(it, "/key") == key)
+        })
+    });
     let same = vec![Expression::In(key.to_owned(), [value.to_owned()].into())];
     let others = vec![
         Expression::Exists(key.to_owned()),
@@ -90,13 +88,8 @@ pub(super) fn add_exclusive_terms(
             ..Default::default()
         })
     });
-    // Do not add the terms twice. A pod that is restored from a backup has them from its first
-    // admission.
-    let anti_affinity = format!("/spec/affinity/podAntiAffinity/{REQUIRED}");
-    if list_at(&pod.json, &anti_affinity).contains(&apart) {
-        return;
-    }
     match colocation {
+        _ if has_affinity => {}
         Colocation::Affinity => pod.push(&["spec", "affinity", "podAffinity", REQUIRED], together),
         // Require the node label only if the topology key is valid, because an overlong key would
         // be copied into every node selector term. The API server rejects a pod with an invalid key
@@ -104,7 +97,9 @@ pub(super) fn add_exclusive_terms(
         Colocation::Followed if is_qualified_name(&topology) => require_node_label(pod, &topology),
         Colocation::Followed => {}
     }
-    pod.push(&["spec", "affinity", "podAntiAffinity", REQUIRED], apart);
+    if !has_anti_affinity {
+        pod.push(&["spec", "affinity", "podAntiAffinity", REQUIRED], apart);
+    }
 }
 
 /// Requires the pod's node to have the label `key`, as a pod affinity term with that topology key
@@ -127,7 +122,10 @@ fn require_node_label(pod: &mut SubmittedPod<'_>, key: &str) {
     for term in &mut terms {
         let mut expressions = list_at(term, "/matchExpressions").to_vec();
         let is_empty = expressions.is_empty() && list_at(term, "/matchFields").is_empty();
-        if !is_empty && let Value::Object(fields) = term {
+        if !is_empty
+            && !expressions.contains(&exists)
+            && let Value::Object(fields) = term
+        {
             expressions.push(exists.clone());
             fields.insert("matchExpressions".to_owned(), expressions.into());
         }

@@ -6,7 +6,7 @@ use serde_json::Value;
 use super::Denial;
 use super::env::Addition;
 use super::object::{MemberRole, SubmittedPod};
-use crate::model::identity::subgroup_members;
+use crate::model::identity::Subgroups;
 use crate::model::json::{CONTAINER_LISTS, list_at, str_at};
 use crate::model::{is_positive, state};
 
@@ -41,13 +41,11 @@ pub(super) fn variables(pod: &SubmittedPod<'_>, size: i64) -> Result<Vec<Additio
     let Some(first) = containers.first() else {
         return Ok(Vec::new());
     };
-    let is_set_by_user = [env::TPU_WORKER_HOSTNAMES, env::TPU_WORKER_ID]
-        .iter()
-        .any(|name| variable(first.env, name).is_some());
-    if is_set_by_user {
+    if has_own_hosts(first.env) {
         return Ok(Vec::new());
     }
     // With `LeaderExcluded`, the leader is in no subgroup, so it is a member of no TPU slice.
+    // Admission denies this layout, but stored sets can have it.
     if in_subgroup && pod.role == MemberRole::Leader && state::is_leader_excluded(pod) {
         return Ok(Vec::new());
     }
@@ -92,6 +90,13 @@ pub(in crate::admission) fn requests_tpus(container: &Value) -> bool {
             Value::String(quantity) => is_positive(quantity),
             number => number.as_f64().is_some_and(|number| number > 0.0),
         })
+}
+
+/// Returns whether the variables of a container say which TPU hosts it works with.
+pub(in crate::admission) fn has_own_hosts(env: &[Value]) -> bool {
+    [env::TPU_WORKER_HOSTNAMES, env::TPU_WORKER_ID]
+        .iter()
+        .any(|name| variable(env, name).is_some())
 }
 
 fn variable<'a>(env: &'a [Value], name: &str) -> Option<&'a Value> {
@@ -139,13 +144,18 @@ fn subgroup_variables(
     group_size: i64,
     container: &TpuContainer<'_>,
 ) -> Result<Addition, Denial> {
-    let size = pod.annotation_number(annotation::SUBGROUP_SIZE)?;
+    let subgroups = Subgroups {
+        group_size,
+        size: pod.annotation_number(annotation::SUBGROUP_SIZE)?,
+        excludes_leader: state::is_leader_excluded(pod),
+    };
     let subgroup = pod.label_number(label::SUBGROUP_INDEX)?;
     let worker = pod.label_number(label::WORKER_INDEX)?;
-    let (mut first, last) = subgroup_members(group_size, size, subgroup)
+    let (mut first, last) = subgroups
+        .members(subgroup)
         .ok_or_else(|| pod.not_a_number("annotation", annotation::SUBGROUP_SIZE))?;
     let with_leader = pod.role == MemberRole::Leader
-        || (state::leader_requests_tpus(pod) && !state::is_leader_excluded(pod));
+        || (state::leader_requests_tpus(pod) && !subgroups.excludes_leader);
     if !with_leader {
         first = first.max(1);
     }

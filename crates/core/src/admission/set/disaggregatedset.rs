@@ -1,4 +1,4 @@
-//! Validation of DisaggregatedSets. All of their defaults come from the CRD schema.
+//! Validation of DisaggregatedSets.
 //!
 //! Some rules are stricter than those of the upstream Go controller. They do not apply to roles
 //! that an update leaves unchanged, so that every stored object stays editable.
@@ -20,7 +20,7 @@ use lws_api::names::ds_label;
 use serde_json::Value;
 
 use self::names::ScalerNames;
-use self::role::{RoleView, static_replicas};
+use self::role::RoleView;
 use super::lws::rollout::CONFIGURATION_PATH;
 use super::lws::{LwsView, RoleContext};
 use super::{compute_domain, disabled, lws, misspelled_keys, pause};
@@ -94,7 +94,7 @@ pub fn validate(new: &Value, old: Option<&Value>, capabilities: &Capabilities) -
         roles.push(view);
     }
     rollout::check_timings(&spec, &roles, &mut errors);
-    rollout::check_concurrent_slices(&spec, &mut errors);
+    rollout::check_strategy(&spec, &mut errors);
     check_slices(&spec, &roles, &mut errors);
     for view in &roles {
         names::check_length(&name, spec.slices(), view, &mut errors);
@@ -128,9 +128,10 @@ fn check_role(
 ) {
     let is_only_scaled = old.is_some_and(|old| view.is_only_scaled(old));
     let is_changed = match old {
+        Some(old) if !view.has_scaling_of(old) => true,
         // Scaling to 0 does not count as a change, so that an invalid role can always be stopped.
-        Some(_) if is_only_scaled && view.spec.replicas() == 0 => false,
-        Some(old) if is_only_scaled => view.spec.replicas() != old.spec.replicas(),
+        Some(_) if is_only_scaled && view.replicas() == 0 => false,
+        Some(old) if is_only_scaled => view.replicas() != old.replicas(),
         Some(_) | None => true,
     };
     check_strategy(view, errors);
@@ -156,24 +157,33 @@ fn check_role(
             }
         },
     );
-    let child = LwsView {
-        metadata: &metadata,
-        spec: LeaderWorkerSetSpec {
-            replicas: Some(view.replicas()),
-            ..view.spec.clone()
-        },
-        raw_spec: view.raw_spec,
+    if !is_changed {
+        return;
+    }
+    let context = RoleContext {
+        is_only_scaled,
+        is_static: !view.role.has_sub_roles() && !view.is_external(),
+        slices,
+        had_scheduling: old.is_some_and(|old| old.spec.scheduling.is_some()),
+        capabilities,
     };
-    if is_changed {
-        let context = RoleContext {
-            is_only_scaled,
-            is_static: !view.role.has_sub_roles() && !view.is_external(),
-            slices,
-            had_scheduling: old.is_some_and(|old| old.spec.scheduling.is_some()),
-            capabilities,
+    // If only the labels or annotations change, deny only the errors that this change adds.
+    let relabeled = old.filter(|old| view.differs_only_in_metadata(old));
+    errors.ratchet(view, relabeled, |role, errors| {
+        let child = LwsView {
+            metadata: &child_metadata(role),
+            spec: LeaderWorkerSetSpec {
+                replicas: Some(role.replicas()),
+                ..role.spec.clone()
+            },
+            raw_spec: role.raw_spec,
         };
         errors.append_nested(&view.path, lws::validate_role(&child, context));
-    }
+    });
+    errors.append_nested(
+        &view.path,
+        lws::tpu::check(view.spec, old.map(|old| old.spec)),
+    );
 }
 
 /// Returns the labels, annotations and controller reference of the role's LeaderWorkerSets. Their
@@ -207,10 +217,7 @@ fn check_strategy(view: &RoleView<'_>, errors: &mut ErrorList) {
 
 /// Denies several slices if a DisaggregatedSetRoleScaler sets the replicas of any role or sub-role.
 fn check_slices(spec: &DisaggregatedSetSpec, roles: &[RoleView<'_>], errors: &mut ErrorList) {
-    let mut sub_roles = spec.roles.iter().flat_map(|role| role.sub_roles());
-    let has_scaler = roles.iter().any(RoleView::is_external)
-        || sub_roles.any(|sub_role| static_replicas(sub_role).is_none());
-    if spec.slices() > 1 && has_scaler {
+    if spec.slices() > 1 && roles.iter().any(RoleView::has_scaler) {
         errors.forbidden(
             "spec.slices",
             "spec.slices > 1 is not supported while a role has scaling.mode External; set slices \

@@ -17,16 +17,21 @@ pub(super) mod rollout;
 mod scheduling;
 mod subgroups;
 mod templates;
+pub(super) mod tpu;
 mod view;
 mod warnings;
 
-pub use defaults::default;
+pub use claims::allow_stored_claim_templates;
+pub use defaults::{default, default_roles};
 pub use failure_policy::startup_probe_seconds;
 pub(super) use identity::{MAX_LABEL_LENGTH, REVISION_SUFFIX_LENGTH, hash_suffix_length};
 use lws_api::names::annotation;
 pub use metadata::validate_metadata;
 pub(super) use metadata::{DNS_LABEL, check_annotations, check_labels};
-pub(super) use placement::{GROUP_PLACEMENT_PATH, SUBGROUP_PLACEMENT_PATH, check_topology_key};
+pub(super) use placement::{
+    GROUP_PLACEMENT_PATH, SUBGROUP_PLACEMENT_PATH, check_topology_key,
+    warn_of_deprecated_annotations,
+};
 pub(super) use replicas::MAX_PODS;
 use serde_json::Value;
 pub use view::{KUEUE_PARENT, KUEUE_QUEUE};
@@ -126,6 +131,9 @@ fn check_spec(
     failure_policy::check(new, errors);
     capacity_policy::check(new, errors);
     subgroups::check(new, errors);
+    if !new.is_role() {
+        errors.extend(tpu::check(&new.spec, old.map(|old| &old.spec)));
+    }
     restarts::check(new.template(), errors);
     kueue::check_identity(new, errors);
     identity::check(new, errors);

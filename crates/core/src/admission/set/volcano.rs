@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use lws_api::leaderworkerset::LeaderWorkerTemplate;
-use lws_api::names::annotation::{VOLCANO_QUEUE_NAME, VOLCANO_TOPOLOGY_MODE};
+use lws_api::names::annotation::{
+    VOLCANO_HIGHEST_TIER_ALLOWED, VOLCANO_QUEUE_NAME, VOLCANO_TOPOLOGY_MODE,
+};
 
 use crate::admission::formats::is_dns1123_subdomain;
 use crate::gang_scheduling::volcano::annotations::{
@@ -34,7 +36,14 @@ pub(super) fn check(group: &AnnotatedGroup<'_>, errors: &mut ErrorList) {
         errors.invalid(path, queue, "must be a lowercase RFC 1123 subdomain");
     }
     match annotations.network_topology() {
-        Ok(_) => {}
+        Ok(Some(_)) => {}
+        // A mode has no effect without a tier. Upstream reads it only from the set, and so accepts
+        // it in other places.
+        Ok(None) if group.own.contains_key(VOLCANO_TOPOLOGY_MODE) => {
+            let path = group.path(AnnotationSource::Lws, VOLCANO_HIGHEST_TIER_ALLOWED);
+            errors.required(path, format!("{VOLCANO_TOPOLOGY_MODE} needs a tier"));
+        }
+        Ok(None) => {}
         Err(TopologyError::UnknownMode(source, mode)) => {
             let path = group.path(source, VOLCANO_TOPOLOGY_MODE);
             errors.unsupported(path, mode, &TOPOLOGY_MODES);
@@ -122,7 +131,7 @@ mod tests {
                 json!({TIER_ALLOWED: "rack"}),
                 Some((TIER_ALLOWED, "Invalid value")),
             ),
-            (json!({MODE: "Hard"}), None),
+            (json!({TIER_ALLOWED: "1", MODE: "Hard"}), None),
             (
                 json!({TIER: "1", MODE: "firm"}),
                 Some((MODE, "Unsupported value")),
@@ -180,5 +189,19 @@ mod tests {
         assert!(lws::validate(&build_lws(none(), mode()), None, &native()).is_empty());
         let ds = build_ds(none(), none(), mode());
         assert!(disaggregatedset::validate(&ds, None, &native()).is_empty());
+    }
+
+    #[test]
+    fn mode_on_a_set_needs_a_tier_unless_it_is_stored() {
+        let set = build_lws(json!({MODE: "hard"}), json!({}));
+        assert_eq!(
+            summaries(&lws::validate(&set, None, &volcano())),
+            [format!(
+                "metadata.annotations[{TIER_ALLOWED}]: Required value"
+            )]
+        );
+        let mut scaled = set.clone();
+        scaled["spec"]["replicas"] = json!(7);
+        assert!(lws::validate(&scaled, Some(&set), &volcano()).is_empty());
     }
 }

@@ -98,7 +98,7 @@ pub(super) fn warn_of_removed_fields(
         .collect();
     if !removed.is_empty() {
         errors.warn(format!(
-            "this update removes {}; a client that uses the API types of upstream LWS v1.0.0 drops \
+            "this update removes {}; a client that uses the API types of upstream LWS can drop \
              such fields, unless they are in annotation {OVERRIDES}",
             removed.join(", ")
         ));

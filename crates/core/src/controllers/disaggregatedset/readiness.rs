@@ -7,6 +7,7 @@
 mod group;
 mod workload;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use jiff::Timestamp;
@@ -101,6 +102,19 @@ impl Observation {
     /// and 2 with Hash identity.
     pub fn unready_tail(&self, identity: GroupIdentity) -> u32 {
         self.tail(identity, |group| group.is_ready)
+    }
+
+    /// Returns the lowest index without a ready group. Returns `None` with Hash identity, whose
+    /// scale-down removes the unready groups first.
+    pub fn first_unready_index(&self, identity: GroupIdentity) -> Option<u64> {
+        if identity == GroupIdentity::Hash {
+            return None;
+        }
+        let ready = self.groups.iter().filter(|group| group.is_ready);
+        let ready: BTreeSet<u32> = ready.filter_map(|group| group.ordinal).collect();
+        (0..self.replicas)
+            .find(|it| !ready.contains(it))
+            .map(u64::from)
     }
 
     /// Counts the groups that have a Ready leader but are not fully ready. Omits those that a

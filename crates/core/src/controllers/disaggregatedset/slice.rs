@@ -6,6 +6,7 @@
 mod actions;
 mod concurrency;
 mod creation;
+mod deferred_scaling;
 mod revisions;
 mod rollout;
 mod running;
@@ -20,6 +21,7 @@ pub use self::actions::{
 };
 pub use self::concurrency::{SliceConcurrency, SlicePacing};
 pub use self::creation::DeferredCreations;
+pub use self::deferred_scaling::defer_scaling;
 use self::revisions::Revisions;
 pub use self::state::{ChildSummary, Slice, SliceStop};
 use super::planner::{SliceRollout, needed_max_unavailable};
@@ -94,7 +96,7 @@ pub fn remedy(slice: &Slice, is_capacity_split: bool) -> Option<String> {
     // help, and raising `maxUnavailable` interrupts nothing.
     // Test: `fix_of_a_dead_role_in_two_slices`.
     if is_capacity_split && rollout.old_revision_serves() {
-        // The undo is needed because lowering `maxConcurrentSliceUpdates` does not stop slices that
+        // The undo is needed because lowering `maxConcurrentSlices` does not stop slices that
         // are already updating.
         return Some(SPLIT_CAPACITY_REMEDY.to_owned());
     }

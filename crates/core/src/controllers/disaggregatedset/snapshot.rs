@@ -6,6 +6,7 @@ use std::sync::Arc;
 use lws_api::disaggregatedset::Role;
 use lws_api::names::ds_label;
 
+use super::canary;
 use super::children::{DsChild, DsChildren};
 use super::claims::DsClaims;
 use super::readiness::{self, Observation};
@@ -81,9 +82,10 @@ impl DsSnapshot {
             .any(|child| !self.is_target(child))
     }
 
-    /// Checks whether the user has paused a rollout that has old children left to replace.
-    pub(super) fn is_paused(&self) -> bool {
-        state::is_ds_paused(&self.ds.meta) && self.has_old_children()
+    /// Checks whether a pause or a canary stops a rollout that has old children left to replace.
+    pub fn is_paused(&self) -> bool {
+        (state::is_ds_paused(&self.ds.meta) && self.has_old_children())
+            || !canary::baselines(self).is_empty()
     }
 
     /// Checks whether the start of a rollout must wait until a child has replaced a group that is
@@ -254,7 +256,8 @@ fn children_to_observe<'a>(ds: &Ds, children: &'a DsChildren) -> Vec<&'a DsChild
             .list
             .iter()
             .any(|child| child.lws.has_surge_eviction())
-        || ds.spec.max_concurrent_slice_updates.is_some()
+        || ds.spec.max_concurrent_slices().is_some()
+        || ds.spec.active_canary().is_some()
         || ds.status.dry_run_failure.is_some()
         || progress.is_some_and(|progress| progress.last_progress_time.is_some())
     {

@@ -6,12 +6,14 @@
 mod conditions;
 mod failure;
 mod scaler;
+mod slices;
 
 use jiff::Timestamp;
 use lws_api::disaggregatedset::{DisaggregatedSetStatus, ReplicaStatus};
 use lws_api::record::StatusRecord;
 
 use self::conditions::{Advice, DsHealth};
+use super::canary;
 use super::events;
 use super::output::DsPlan;
 use super::replicas;
@@ -106,8 +108,13 @@ fn ds_status(
     let role_statuses = replicas::role_statuses(snapshot, desired, timers);
     let roles = || role_statuses.iter().map(|role| &role.total);
     let sum = |count: fn(&ReplicaStatus) -> i32| roles().map(count).fold(0, i32::saturating_add);
+    let slices = slices::count(snapshot);
     let mut status = DisaggregatedSetStatus {
         observed_generation: generation,
+        target_revision: snapshot.target.revision.clone(),
+        updated_slices: slices.updated,
+        updating_slices: slices.updating,
+        canary: canary::status(snapshot),
         state: String::new(),
         desired_replicas: sum(|role| role.desired_replicas.unwrap_or(0)),
         ready_replicas: sum(|role| role.ready_replicas),

@@ -1,5 +1,6 @@
 //! Tests of the controller as a whole, and the objects that tests of its parts share.
 
+mod canary;
 mod claims;
 mod compute_domains;
 mod deletions;

@@ -19,7 +19,7 @@ pub struct RolloutLimits {
     pub user_partition: u32,
     /// `maxUnavailable`, rounded down.
     pub max_unavailable: u32,
-    /// `maxUnavailable`, if it is a percentage.
+    /// `maxUnavailable`, if it is a percentage that allows progress.
     pub unavailable_percent: Option<u32>,
     /// `maxSurge`, rounded up and capped at the desired replicas.
     pub max_surge: u32,
@@ -50,9 +50,8 @@ impl RolloutLimits {
         )?;
         let max_surge = resolve("maxSurge", &spec.max_surge(), desired_replicas, Round::Up)?
             .min(desired_replicas);
-        // Both limits can resolve to zero after a change through the scale subresource, which
-        // bypasses validation. No group could then be replaced, so allow one unavailable group, as
-        // a Deployment does.
+        // If both limits round to zero, no group could be replaced. So allow one unavailable group,
+        // as a Deployment does.
         let cannot_progress = unavailable == 0 && max_surge == 0 && desired_replicas > 0;
         let max_unavailable = if cannot_progress { 1 } else { unavailable };
         Ok(Self {
@@ -61,6 +60,7 @@ impl RolloutLimits {
             max_unavailable,
             unavailable_percent: match &spec.max_unavailable() {
                 IntOrString::Int(_) => None,
+                _ if cannot_progress => None,
                 percent => IntOrPercent::resolve(percent, 100, Round::Down),
             },
             max_surge,
@@ -80,15 +80,13 @@ impl RolloutLimits {
             .map_or(self.max_unavailable, |percent| {
                 u32::try_from(u64::from(percent) * u64::from(groups) / 100).unwrap_or(u32::MAX)
             });
-        // Without surge, progress requires at least one unavailable group.
-        let unavailable = unavailable.max(u32::from(self.max_surge == 0));
         groups.saturating_sub(unavailable).max(self.min_serving)
     }
 
     /// Raises `baseline`, the recorded group count before a rollout, to the number of `ready`
-    /// groups. It is not raised beyond the desired replicas.
+    /// groups. The result is at most the desired replicas.
     pub(crate) fn raise_baseline(self, baseline: u32, ready: u32) -> u32 {
-        baseline.max(ready.min(self.desired_replicas))
+        baseline.max(ready).min(self.desired_replicas)
     }
 
     /// Returns the desired replicas plus `maxSurge`.

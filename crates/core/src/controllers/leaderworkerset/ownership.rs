@@ -6,6 +6,7 @@ mod duplicates;
 
 use std::collections::BTreeMap;
 
+use lws_api::leaderworkerset::PodTerminationPolicy;
 use lws_api::names::label;
 use serde_json::{Map, Value, json};
 
@@ -72,9 +73,9 @@ impl Corrections {
     }
 }
 
-/// If a DisaggregatedSet has deleted this LWS but another program's finalizer holds it, deletes the
-/// leader StatefulSet or Deployment. Otherwise the old groups would keep running beside their
-/// replacements.
+/// If another program's finalizer holds a deleted role, or a deleted set with
+/// `podTerminationPolicy: Parallel`, deletes the leader StatefulSet or Deployment. Otherwise the old
+/// groups would keep running beside their replacements.
 ///
 /// The garbage collector would make the same deletion, so leaders still stop before their workers.
 // Tests: `deleted_child_stops_its_groups_while_only_another_program_keeps_it`,
@@ -86,7 +87,8 @@ pub(super) fn stop_child_held_by_finalizer(snapshot: &LwsSnapshot) -> Option<Ste
         .meta
         .controller_of_kind(Kind::DisaggregatedSet)
         .is_some();
-    if !is_child || !lws.meta.stalls_collection() {
+    let is_parallel = lws.spec.pod_termination_policy() == PodTerminationPolicy::Parallel;
+    if !(is_child || is_parallel) || !lws.meta.stalls_collection() {
         return None;
     }
     let workload = snapshot.leader_workload()?.meta;

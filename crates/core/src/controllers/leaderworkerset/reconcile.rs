@@ -43,9 +43,9 @@ fn plan_writes(snapshot: &LwsSnapshot, timers: &Timers) -> LwsPlan {
             ..Plan::default()
         });
     }
-    // Leave the pods of a deleted LWS to the garbage collector. If its DisaggregatedSet deleted it
-    // and another program's finalizer blocks collection, delete the leader workload here, so that
-    // the old groups stop.
+    // Leave the pods of a deleted LWS to the garbage collector. If another program's finalizer
+    // blocks the collection of a role or of a `Parallel` set, delete the leader workload here, so
+    // that the groups stop.
     if lws.meta.is_terminating() {
         let steps = ownership::stop_child_held_by_finalizer(snapshot)
             .into_iter()

@@ -8,6 +8,7 @@ mod delayed_recreation;
 mod ever_available_revisions;
 mod failing_pods;
 pub(super) mod health;
+mod invalid_template;
 mod results;
 pub(super) mod summary;
 mod surge_evictions;
@@ -24,6 +25,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use self::causes::Causes;
+use self::invalid_template::InvalidTemplate;
 use self::results::{WorkloadResult, WriteResults};
 use self::summary::StatusSummary;
 use self::update::{StatusUpdate, build_status};
@@ -126,8 +128,9 @@ pub fn plan_status(
 
     // Advance `observedGeneration` for a rejected template too, because Helm and Flux ignore
     // `Stalled` until the generation has been observed.
-    let is_observed = results.succeeded || is_rejected;
-    let update = desired_status(
+    let invalid = InvalidTemplate::find(snapshot, &summary, &results, reported_write.as_ref());
+    let is_observed = results.succeeded || is_rejected || invalid.is_some();
+    let mut update = desired_status(
         snapshot,
         status_input,
         &results,
@@ -135,6 +138,11 @@ pub fn plan_status(
         is_observed,
         timers,
     );
+    if let Some(invalid) = invalid {
+        update.event = None;
+        let warning = invalid.report(lws, &mut update.status.conditions, timers.now);
+        update.other_events.extend(warning);
+    }
     let writes_status = update.status != lws.status;
     let is_applied = results.succeeded && !is_rejected;
     let is_update_done = results.succeeded && summary.is_update_done;

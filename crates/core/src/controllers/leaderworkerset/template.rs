@@ -9,6 +9,7 @@ pub(super) mod compute_domains;
 mod derived_fields;
 pub mod history;
 mod list_items;
+mod list_order;
 pub mod revisions;
 pub(crate) mod selection;
 pub(super) mod stored_template;

@@ -65,22 +65,22 @@ impl<'a> LwsVerdict<'a> {
             LeaderRollout::Ordinal(rollout) => rollout.replacements.clone(),
             LeaderRollout::Hash(rollout) => rollout.replacements.clone(),
         };
-        let (starts, counts, next_step) = match rollout {
+        let (starts, counts) = match rollout {
             LeaderRollout::Ordinal(rollout) => {
                 let decisions = start::ordinal_start_decisions(snapshot, timers.now);
                 let starts = start::decide(snapshot, decisions, &replacements.gated);
                 let counts = CountsVerdict::for_ordinal(context, rollout.next.replicas);
-                (starts, counts, Some(rollout.next))
+                (starts, counts)
             }
             LeaderRollout::Hash(rollout) => {
                 let decisions = rollout.start_decisions(context, timers);
                 let starts = start::decide(snapshot, decisions, &replacements.gated);
                 let counts = CountsVerdict::for_hash(context, &start::starting(&starts));
-                (starts, counts, None)
+                (starts, counts)
             }
         };
         let retry = CreateRetry::decide(snapshot, timers.now);
-        let gangs = scheduling::assess_gangs(context, next_step, timers.now);
+        let gangs = scheduling::assess_gangs(context, timers.now);
         let readiness = gangs
             .as_ref()
             .map_or(&GangReadiness::Ready(None), |it| &it.readiness);

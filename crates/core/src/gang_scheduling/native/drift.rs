@@ -19,11 +19,14 @@ pub(super) fn compare(
     object: &str,
 ) -> Result<Difference, SchedulingError> {
     if !desired.topology.is_empty() && stored.topology.is_empty() {
-        return Err(dropped(
-            object,
-            "schedulingConstraints",
-            "TopologyAwareWorkloadScheduling",
-        ));
+        return Err(SchedulingError {
+            reason: SchedulingReason::ConstraintsDropped,
+            ..dropped(
+                object,
+                "schedulingConstraints",
+                "TopologyAwareWorkloadScheduling",
+            )
+        });
     }
     if !desired.claims.is_empty() && stored.claims.is_empty() {
         return Err(dropped(

@@ -98,9 +98,11 @@ fn use_own_workload(
     }
     match gangs.source(lws)? {
         Some(source) => ensure_lws_pod_group(input, source, level, &templates, out)?,
-        None if level == Level::Set => {
-            // Wait for the next reconcile, because the PodGroup's owner reference needs the UID of
-            // the new Workload.
+        None if level == Level::Set
+            || templates.iter().any(|it| !it.settings.topology.is_empty()) =>
+        {
+            // Wait for the stored Workload. The set's PodGroup needs its UID, and the API server may
+            // drop its topology constraints.
             out.status.is_unfinished = true;
             return Ok(None);
         }

@@ -344,7 +344,11 @@ fn only_differences_in_immutable_fields_are_errors() {
             Ok(difference) => assert_eq!(found, Ok(difference), "{stored} {desired}"),
             Err(word) => {
                 let error = found.unwrap_err();
-                assert_eq!(error.reason, SchedulingReason::Invalid);
+                let reason = match word {
+                    "TopologyAwareWorkloadScheduling" => SchedulingReason::ConstraintsDropped,
+                    _ => SchedulingReason::Invalid,
+                };
+                assert_eq!(error.reason, reason);
                 assert!(error.message.contains(word), "{}", error.message);
             }
         }

@@ -2,20 +2,30 @@
 
 use serde_json::Value;
 
-use super::resources::{DesiredVolcanoGroup, Owner, missing_fields};
+use super::resources::{DesiredVolcanoGroup, missing_fields};
 use crate::gang_scheduling::error::{SchedulingError, SchedulingReason};
-use crate::model::{Kind, Target, VolcanoGroup};
+use crate::model::{Kind, Lws, Pod, Target, VolcanoGroup};
 use crate::plan::events::{Action, Event, Reference};
 use crate::plan::ownership::{self, ExpectedController, Ownership};
 use crate::plan::{Intent, OnAlreadyExists, OnError, Precondition, Reason, Step};
 
-/// Checks that an existing PodGroup is controlled by `owner` and is not terminating.
+/// Checks that an existing PodGroup is not terminating, and is controlled by `leader`, or by `lws` if
+/// that has `spec.scheduling`.
 pub(super) fn check_existing(
     stored: &VolcanoGroup,
-    owner: Owner<'_>,
+    lws: &Lws,
+    leader: &Pod,
 ) -> Result<(), UnusablePodGroup> {
     let name = &stored.key().name;
-    let expected = owner.expected();
+    let is_of_a_set = stored
+        .meta
+        .controller_of_kind(Kind::LeaderWorkerSet)
+        .is_some();
+    let expected = if is_of_a_set && lws.spec.scheduling.is_some() {
+        ownership::controller(lws)
+    } else {
+        ExpectedController::of(Kind::Pod, &leader.meta)
+    };
     if stored.meta.is_terminating() {
         return Err(UnusablePodGroup::Terminating(SchedulingError::new(
             SchedulingReason::CleanupBlocked,
@@ -25,7 +35,7 @@ pub(super) fn check_existing(
     let error = |message| SchedulingError::new(SchedulingReason::PodGroupCreateFailed, message);
     match ownership::classify(&stored.meta, &expected) {
         Ownership::Owned => Ok(()),
-        Ownership::Leftover => Err(UnusablePodGroup::Terminating(error(format!(
+        Ownership::Leftover => Err(UnusablePodGroup::Leftover(error(format!(
             "PodGroup {name} belongs to a previous {} {}",
             expected.kind, expected.name
         )))),
@@ -38,7 +48,7 @@ pub(super) fn check_existing(
 /// Builds the step that creates the PodGroup `body`. If it already exists, the executor applies the
 /// same checks as [`check_existing`].
 pub(super) fn create(desired: &DesiredVolcanoGroup<'_>, body: Value) -> Step {
-    let controller = desired.owner.expected();
+    let controller = ExpectedController::of(Kind::Pod, &desired.leader.meta);
     let message = conflict_message(desired.name, &controller);
     let target = Target::new(
         Kind::VolcanoPodGroup,
@@ -46,7 +56,7 @@ pub(super) fn create(desired: &DesiredVolcanoGroup<'_>, body: Value) -> Step {
     );
     let on_already_exists = OnAlreadyExists::AcceptUnlessTerminating {
         controller,
-        foreign: Box::new(unexpected_owner(desired.regarding.clone(), message)),
+        foreign: Box::new(unexpected_owner(desired.leader.into(), message)),
     };
     let intent = Intent::create(target, body, on_already_exists);
     Step::new(Reason::PodGroupMissing, intent)
@@ -68,25 +78,27 @@ pub(super) fn complete(desired: &DesiredVolcanoGroup<'_>, stored: &VolcanoGroup)
 /// The reason why an existing PodGroup is unusable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum UnusablePodGroup {
-    /// The PodGroup is terminating or awaits garbage collection.
+    /// The PodGroup is terminating.
     Terminating(SchedulingError),
+    /// The PodGroup belongs to an earlier owner of the same name, and awaits garbage collection.
+    Leftover(SchedulingError),
     /// The PodGroup has another controller, or none.
     Foreign(SchedulingError),
 }
 
 impl UnusablePodGroup {
-    /// Returns a warning event for a PodGroup of another owner. A terminating PodGroup needs none,
-    /// because it disappears by itself.
+    /// Returns a warning event for a PodGroup of another owner. Any other needs none, because it
+    /// disappears by itself.
     pub(super) fn event(&self, regarding: Reference) -> Option<Event> {
         match self {
-            Self::Terminating(_) => None,
+            Self::Terminating(_) | Self::Leftover(_) => None,
             Self::Foreign(error) => Some(unexpected_owner(regarding, error.message.clone())),
         }
     }
 
     pub(super) fn into_error(self) -> SchedulingError {
         match self {
-            Self::Terminating(error) | Self::Foreign(error) => error,
+            Self::Terminating(error) | Self::Leftover(error) | Self::Foreign(error) => error,
         }
     }
 }

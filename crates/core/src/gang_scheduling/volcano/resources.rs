@@ -10,8 +10,6 @@ use super::names::is_member;
 use super::priority::{priority_class, provisional_class};
 use crate::gang_scheduling::snapshot::GangSnapshot;
 use crate::model::{Kind, Lws, Pod, VolcanoGroup};
-use crate::plan::events::Reference;
-use crate::plan::ownership::{ExpectedController, controller};
 use crate::resources::affinity::leader_topology;
 use crate::resources::requests::Requests;
 use crate::resources::{custom_resource, group_size, lws_labels, owned_metadata, string_map};
@@ -27,32 +25,8 @@ pub(super) struct DesiredVolcanoGroup<'a> {
     /// The spec at the group's revision.
     pub spec: &'a LeaderWorkerSetSpec,
     pub name: &'a str,
-    /// The group index label of the pods.
-    pub group: &'a str,
-    /// The revision label of the pods.
-    pub revision: &'a str,
-    pub owner: Owner<'a>,
-    /// The object that receives the warning event if another owner's PodGroup already has the name.
-    pub regarding: Reference,
-}
-
-/// The controller of a PodGroup.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Owner<'a> {
-    /// The leader owns the PodGroup, which is garbage collected with it.
-    Leader(&'a Pod),
-    /// The LeaderWorkerSet owns the PodGroup, which is created before its leader.
-    Lws(&'a Lws),
-}
-
-impl Owner<'_> {
-    /// Returns the controller reference that the PodGroup must have.
-    pub fn expected(self) -> ExpectedController {
-        match self {
-            Self::Leader(leader) => ExpectedController::of(Kind::Pod, &leader.meta),
-            Self::Lws(lws) => controller(lws),
-        }
-    }
+    /// The owner of the PodGroup.
+    pub leader: &'a Pod,
 }
 
 #[derive(Serialize)]
@@ -72,14 +46,9 @@ struct PodGroupSpec<'a> {
 /// Builds the PodGroup.
 pub(super) fn volcano_group(input: &DesiredVolcanoGroup<'_>) -> Value {
     let (lws, group) = (input.lws, &input.spec.leader_worker_template);
-    let (owner_kind, owner) = match input.owner {
-        Owner::Leader(leader) => (Kind::Pod, &leader.meta),
-        Owner::Lws(lws) => (Kind::LeaderWorkerSet, &lws.meta),
-    };
-    let mut labels = vec![
-        (label::GROUP_INDEX, input.group),
-        (label::REVISION, input.revision),
-    ];
+    let leader = &input.leader.meta;
+    let mut labels =
+        Vec::from([label::GROUP_INDEX, label::REVISION].map(|key| (key, leader.label(key))));
     let [on_leader, on_worker] =
         [group.leader_template(), &group.worker_template].map(|pod| pod.labels());
     for key in POD_LABELS {
@@ -87,7 +56,7 @@ pub(super) fn volcano_group(input: &DesiredVolcanoGroup<'_>) -> Value {
             labels.push((key, value));
         }
     }
-    let mut metadata = owned_metadata(input.name, lws_labels(lws, &labels), owner_kind, owner);
+    let mut metadata = owned_metadata(input.name, lws_labels(lws, &labels), Kind::Pod, leader);
     let ds = input.gangs.ds.iter();
     let annotations = VolcanoAnnotations::merge(
         lws.meta.annotations.iter(),
@@ -147,10 +116,7 @@ impl DesiredVolcanoGroup<'_> {
     /// Returns whether the group is scheduled as a gang. A leader that was created before Volcano
     /// was enabled does not reference the PodGroup, so its workers are scheduled individually.
     fn is_gang(&self) -> bool {
-        match self.owner {
-            Owner::Leader(leader) => is_member(leader),
-            Owner::Lws(_) => true,
-        }
+        is_member(self.leader)
     }
 
     /// Returns `spec.minResources`. It covers the whole group even if `minMember` is 1, so that
@@ -214,10 +180,7 @@ mod tests {
             gangs: &GangSnapshot::default(),
             spec: &lws.spec,
             name: "lws-1-dd6699c7c",
-            group: "1",
-            revision: "dd6699c7c",
-            owner: Owner::Leader(&leader),
-            regarding: lws.into(),
+            leader: &leader,
         })
     }
 

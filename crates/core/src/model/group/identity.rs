@@ -44,37 +44,50 @@ pub fn short_key(group_key: &str) -> &str {
     group_key.get(..8).unwrap_or(group_key)
 }
 
-/// Returns the subgroup index of a worker in a group of `size` pods.
-///
-/// If `subgroup_size` divides `size - 1` but not `size`, the leader is an extra pod in subgroup 0.
-/// Returns `None` on overflow or division by zero.
-///
-/// For example, let `subgroup_size` be 2. In a group of 4, the workers are in the subgroups 0, 1
-/// and 1. In a group of 5, they are in 0, 0, 1 and 1.
-pub fn subgroup_index(size: i64, subgroup_size: i64, worker: i64) -> Option<i64> {
-    worker
-        .checked_sub(extra_leaders(size, subgroup_size)?)?
-        .checked_div(subgroup_size)
+/// The division of a group's pods into subgroups.
+#[derive(Clone, Copy, Debug)]
+pub struct Subgroups {
+    /// The number of pods in the group.
+    pub group_size: i64,
+    /// `subGroupSize`.
+    pub size: i64,
+    /// Whether the type is `LeaderExcluded`.
+    pub excludes_leader: bool,
 }
 
-/// Returns the first and the last worker index in a subgroup, as the inverse of [`subgroup_index`].
-/// The leader, with index 0, counts as part of subgroup 0. Returns `None` if `subgroup_size` is 0
-/// or a number overflows.
-pub fn subgroup_members(size: i64, subgroup_size: i64, subgroup: i64) -> Option<(i64, i64)> {
-    let start = subgroup_size
-        .checked_mul(subgroup)?
-        .checked_add(extra_leaders(size, subgroup_size)?)?;
-    let end = start.checked_add(subgroup_size)?.min(size);
-    let first = if subgroup == 0 { 0 } else { start };
-    Some((first, end.checked_sub(1)?))
-}
+impl Subgroups {
+    /// Returns the subgroup index of a worker, or `None` on overflow or division by zero.
+    ///
+    /// For example, let `size` be 2. In a group of 4, the workers are in the subgroups 0, 1 and 1.
+    /// In a group of 5, they are in 0, 0, 1 and 1.
+    pub fn index_of(self, worker: i64) -> Option<i64> {
+        worker
+            .checked_sub(self.extra_leaders()?)?
+            .checked_div(self.size)
+    }
 
-/// Returns 1 if the workers alone fill the subgroups, so that the leader does not count toward
-/// `subgroup_size`. Returns 0 otherwise.
-fn extra_leaders(size: i64, subgroup_size: i64) -> Option<i64> {
-    let workers_divide = size.checked_sub(1)?.checked_rem(subgroup_size)? == 0;
-    let all_divide = size.checked_rem(subgroup_size)? == 0;
-    Some(i64::from(workers_divide && !all_divide))
+    /// Returns the first and the last worker index in a subgroup, as the inverse of
+    /// [`Self::index_of`]. The leader, with index 0, counts as part of subgroup 0. Returns `None` if
+    /// `size` is 0 or a number overflows.
+    pub fn members(self, subgroup: i64) -> Option<(i64, i64)> {
+        let start = self
+            .size
+            .checked_mul(subgroup)?
+            .checked_add(self.extra_leaders()?)?;
+        let end = start.checked_add(self.size)?.min(self.group_size);
+        let first = if subgroup == 0 { 0 } else { start };
+        Some((first, end.checked_sub(1)?))
+    }
+
+    /// Returns 1 if the workers alone fill the subgroups, so that the leader does not count toward
+    /// `size`. Returns 0 otherwise.
+    fn extra_leaders(self) -> Option<i64> {
+        let workers_divide = self.group_size.checked_sub(1)?.checked_rem(self.size)? == 0;
+        let all_divide = self.group_size.checked_rem(self.size)? == 0;
+        Some(i64::from(
+            self.excludes_leader || (workers_divide && !all_divide),
+        ))
+    }
 }
 
 /// Returns the hash that identifies a subgroup. `group` is the leader's name, or the `group-key`
@@ -213,14 +226,14 @@ mod tests {
         ] {
             for (worker, index) in (1..).zip(indexes) {
                 assert_eq!(
-                    subgroup_index(size, subgroup_size, worker),
+                    subgroups(size, subgroup_size).index_of(worker),
                     Some(index),
                     "{size}/{subgroup_size}/{worker}"
                 );
             }
         }
-        assert_eq!(subgroup_index(4, 0, 1), None);
-        assert_eq!(subgroup_index(i64::MIN, -1, 1), None);
+        assert_eq!(subgroups(4, 0).index_of(1), None);
+        assert_eq!(subgroups(i64::MIN, -1).index_of(1), None);
     }
 
     #[test]
@@ -234,5 +247,23 @@ mod tests {
         ] {
             assert_eq!(subgroup_key(group, index), key, "{group}/{index}");
         }
+    }
+
+    fn subgroups(group_size: i64, size: i64) -> Subgroups {
+        Subgroups {
+            group_size,
+            size,
+            excludes_leader: false,
+        }
+    }
+
+    #[test]
+    fn subgroups_of_one_worker_start_at_0_if_the_leader_is_excluded() {
+        let subgroups = Subgroups {
+            excludes_leader: true,
+            ..subgroups(3, 1)
+        };
+        assert_eq!([1, 2].map(|it| subgroups.index_of(it)), [Some(0), Some(1)]);
+        assert_eq!(subgroups.members(1), Some((2, 2)));
     }
 }

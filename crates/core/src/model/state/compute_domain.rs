@@ -31,8 +31,8 @@ pub fn opts_out(role: &impl Annotated) -> bool {
     role.get_annotation(ds_annotation::AUTO_COMPUTE_DOMAIN) == Some(DISABLED)
 }
 
-/// Returns whether an annotation is `auto-compute-domain: disabled`. Revisions ignore this
-/// annotation, because a role without it joins no ComputeDomain either.
+/// Returns whether an annotation is `auto-compute-domain: disabled`. Adding it starts no rollout,
+/// because a role without it joins no ComputeDomain either.
 pub fn is_disabled(key: &str, value: &str) -> bool {
     let keys = [
         annotation::AUTO_COMPUTE_DOMAIN,

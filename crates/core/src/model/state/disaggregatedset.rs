@@ -52,6 +52,11 @@ pub fn encode_original_created(time: Timestamp) -> Annotation {
     (ds_annotation::ORIGINAL_CREATED, time.to_string())
 }
 
+/// Returns whether upstream has marked a child's revision as the baseline of a canary.
+pub fn is_canary_baseline(child: &Meta) -> bool {
+    child.annotation(ds_annotation::CANARY_STABLE) == "true"
+}
+
 /// Returns the last recorded `maxUnavailable` of each `role` or `role/subRole`, in groups. Negative
 /// values are left out, and malformed JSON gives an empty map.
 pub fn max_unavailable(ds: &Meta) -> BTreeMap<String, u64> {

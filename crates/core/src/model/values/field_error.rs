@@ -103,6 +103,10 @@ impl ErrorList {
         self.errors.iter_mut()
     }
 
+    pub(crate) fn retain(&mut self, is_kept: impl FnMut(&FieldError) -> bool) {
+        self.errors.retain(is_kept);
+    }
+
     /// Returns the messages that are shown to the client without denying its request.
     pub fn warnings(&self) -> &[String] {
         self.warnings.get(..MAX_MESSAGES).unwrap_or(&self.warnings)

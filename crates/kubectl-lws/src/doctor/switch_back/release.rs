@@ -1,6 +1,6 @@
 //! Predicts what each upstream release does to the pods of a set that it takes over from lws.
 //!
-//! The behavior of v0.10 was tested. The behavior of later releases is inferred from their source
+//! The suite `upstream` tests v1.0.0 and v1.1.0. The behavior of v0.11 is inferred from its source
 //! code. See `docs/getting-started/switch-back.md`.
 
 /// An upstream release. Releases that behave the same share a variant.
@@ -18,6 +18,8 @@ pub enum Release {
     V0_11_1,
     #[strum(serialize = "v1.0")]
     V1_0,
+    #[strum(serialize = "v1.1")]
+    V1_1,
 }
 
 impl Release {
@@ -30,7 +32,8 @@ impl Release {
             Ok([0, 11] | [0, 11, 0]) => Ok(Self::V0_11),
             Ok([0, 11, _]) => Ok(Self::V0_11_1),
             Ok([1, 0, ..]) => Ok(Self::V1_0),
-            _ => Err("expected a release of upstream from v0.10 to v1.0.0"),
+            Ok([1, 1, ..]) => Ok(Self::V1_1),
+            _ => Err("expected a release of upstream from v0.10 to v1.1"),
         }
     }
 }
@@ -43,10 +46,15 @@ pub struct SetFacts {
     /// The name of a field that the set uses, that affects its pods, and that upstream v1.0.0
     /// supports but v0.x may not.
     pub recent_field: Option<&'static str>,
+    /// The name of a feature that the set uses, that affects its pods, and that upstream added in
+    /// v1.1.0.
+    pub newest_feature: Option<&'static str>,
+    /// Whether the set has groups or LeaderWorkerSets of an old revision that a rollout replaces.
+    pub is_rolling_out: bool,
     /// Whether the set is a DisaggregatedSet whose current revision was created by lws or by
-    /// upstream v1.0.0.
+    /// upstream v1.
     pub has_recent_revision: bool,
-    /// Whether upstream v1.0.0 would compute a different hash for the current revision.
+    /// Whether upstream v1 would compute a different hash for the current revision.
     pub is_renamed: bool,
     pub has_claim_templates: bool,
 }
@@ -55,6 +63,8 @@ pub struct SetFacts {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReleaseEffect {
     Stays,
+    /// The upstream release continues the rollout that is in progress.
+    ContinuesRollout,
     /// The upstream release replaces the set's pods in a rollout.
     Rolls,
     /// The release replaces the pods in a rollout, and gives them new, empty
@@ -82,12 +92,18 @@ impl ReleaseEffect {
             _ => {}
         }
         outcomes.extend(set.recent_field.filter(|_| is_v0).map(Self::MayDrop));
+        outcomes.extend(
+            set.newest_feature
+                .filter(|_| release < Release::V1_1)
+                .map(Self::MayDrop),
+        );
         // Upstream v0.x hashes fewer fields than lws and v1.0.0 do. It therefore sees a revision
         // that they created as a template change, and starts a rollout.
         let is_renamed = set.is_renamed || (set.has_recent_revision && is_v0);
         match (is_renamed, set.has_claim_templates) {
             (true, true) => outcomes.push(Self::RollsWithNewClaims),
             (true, false) => outcomes.push(Self::Rolls),
+            (false, _) if set.is_rolling_out => outcomes.push(Self::ContinuesRollout),
             (false, _) if outcomes.is_empty() => outcomes.push(Self::Stays),
             (false, _) => {}
         }

@@ -93,15 +93,18 @@ pub fn is_rolling(snapshot: &DsSnapshot, slice: u32) -> bool {
     children(snapshot, slice).any(|child| is_old(snapshot, child))
 }
 
-/// Returns whether the user has paused the DisaggregatedSet.
+/// Returns whether the user has paused the DisaggregatedSet, or has set a canary.
 pub fn is_paused(snapshot: &DsSnapshot) -> bool {
     snapshot.ds.meta.annotation(ds_annotation::PAUSED) == "true"
+        || snapshot.ds.spec.active_canary().is_some()
 }
 
-/// Returns whether some slice has only old children, as the last serving slice has while it waits.
+/// Returns whether some slice has only old groups, as the last serving slice has while it waits.
 fn children_await_their_update(snapshot: &DsSnapshot) -> bool {
     let children = || snapshot.children.list.iter();
-    children().any(|one| children().all(|it| it.slice != one.slice || is_old(snapshot, it)))
+    let has_new_groups = |it: &DsChild| !is_old(snapshot, it) && it.replicas() > 0;
+    let mut old = children().filter(|it| is_old(snapshot, it));
+    old.any(|one| !children().any(|it| it.slice == one.slice && has_new_groups(it)))
 }
 
 /// Returns whether a pause, a surge eviction, a limit on slices, a failed dry run or a running
@@ -112,7 +115,7 @@ pub fn may_stop(snapshot: &DsSnapshot) -> bool {
     let has_begun = children.any(|child| !is_old(snapshot, child));
     is_paused(snapshot)
         || (!snapshot.surge_evictions.is_empty() && !has_begun)
-        || snapshot.ds.spec.max_concurrent_slice_updates.is_some()
+        || snapshot.ds.spec.max_concurrent_slices().is_some()
         || (snapshot.ds.spec.slices() > 1 && children_await_their_update(snapshot))
         || snapshot.ds.status.dry_run_failure.is_some()
         || progress.is_some_and(|progress| progress.last_progress_time.is_some())

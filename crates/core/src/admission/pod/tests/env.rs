@@ -151,11 +151,14 @@ fn disaggregated_set_variables_come_from_the_labels() {
         .admit();
     for container in ["containers/0", "initContainers/0"] {
         assert_eq!(
-            pod.env(container)[3..],
+            pod.env(container),
             [
                 "DISAGGREGATEDSET_NAME=pd",
                 "DISAGGREGATEDSET_ROLE=decode",
                 "DISAGGREGATEDSET_REVISION=r",
+                "LWS_LEADER_ADDRESS=demo-0.demo.default",
+                "LWS_GROUP_SIZE=2",
+                "LWS_WORKER_INDEX=1",
                 "A=1"
             ]
         );

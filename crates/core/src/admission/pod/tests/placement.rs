@@ -42,6 +42,11 @@ fn leader_gets_affinity_and_anti_affinity() {
 #[test]
 fn affinity_terms_of_the_user_are_preserved() {
     let user = |topology: &str| json!({"topologyKey": topology, "labelSelector": {"matchLabels": {"a": "b"}}});
+    let by_group = |topology: &str| {
+        let expression =
+            json!({"key": "leaderworkerset.sigs.k8s.io/group-key", "operator": "Exists"});
+        json!({"topologyKey": topology, "labelSelector": {"matchExpressions": [expression]}})
+    };
     // `together` and `apart` are the expected numbers of affinity and anti-affinity terms.
     for (affinity, together, apart) in [
         (json!({}), 1, 1),
@@ -61,7 +66,17 @@ fn affinity_terms_of_the_user_are_preserved() {
         (
             json!({"podAffinity": {REQUIRED: [user("rack")]}, "podAntiAffinity": {REQUIRED: [user("rack")]}}),
             1,
+            2,
+        ),
+        (
+            json!({"podAntiAffinity": {REQUIRED: [by_group("rack")]}}),
             1,
+            1,
+        ),
+        (
+            json!({"podAntiAffinity": {REQUIRED: [by_group("zone")]}}),
+            1,
+            2,
         ),
     ] {
         let pod = Pod::leader("demo-0", 2)

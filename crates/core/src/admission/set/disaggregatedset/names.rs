@@ -18,6 +18,8 @@ const MAX_NAME_LENGTH: usize = 253;
 /// `<DisaggregatedSet>-<slice index>-<revision>-<role>`.
 const SEPARATORS: usize = 3;
 const REVISION_LENGTH: usize = 8;
+/// The digits that upstream reserves for the group index of a role that has a scaler.
+const EXTERNAL_INDEX_DIGITS: usize = 8;
 
 /// Denies a name that cannot be the prefix of a LeaderWorkerSet name.
 pub(super) fn check_ds_name(name: &str, errors: &mut ErrorList) {
@@ -82,7 +84,21 @@ pub(super) fn check_length(ds: &str, slices: i32, view: &RoleView<'_>, errors: &
              the names of the DisaggregatedSet and of the role may have {allowed} characters \
              together"
         );
-        errors.invalid(view.field_path("name"), &view.role.name, detail);
+        return errors.invalid(view.field_path("name"), &view.role.name, detail);
+    }
+    // A scaler can raise the replicas beyond the digits that the names leave for the group index.
+    // Only warn, because platforms such as KServe generate long names and run few groups.
+    let digits = index_digits(view.replicas()) + MAX_LABEL_LENGTH - length;
+    if view.spec.group_identity() == GroupIdentity::Ordinal
+        && view.has_scaler()
+        && digits < EXTERNAL_INDEX_DIGITS
+    {
+        errors.warn(format!(
+            "role {}: its names allow at most 1{} groups, and further groups get no workers; \
+             shorten the name of the DisaggregatedSet or of the role",
+            view.role.name,
+            "0".repeat(digits)
+        ));
     }
 }
 

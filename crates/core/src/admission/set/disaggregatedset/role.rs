@@ -1,5 +1,7 @@
 //! The input of the rules that validate one role of a DisaggregatedSet.
 
+use std::collections::BTreeMap;
+
 use lws_api::disaggregatedset::{Role, ScalingMode, SubRole};
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::template::PodTemplate;
@@ -47,6 +49,14 @@ impl<'a> RoleView<'a> {
         !self.role.has_sub_roles() && self.role.scaling_mode() == ScalingMode::External
     }
 
+    /// Returns whether a scaler sets the replicas of the role or of one of its sub-roles.
+    pub fn has_scaler(&self) -> bool {
+        self.is_external()
+            || self
+                .sub_roles()
+                .any(|(_, it)| static_replicas(it).is_none())
+    }
+
     /// Returns `spec.replicas`, or the sum over the sub-roles if there are any.
     pub fn replicas(&self) -> i32 {
         self.role
@@ -66,6 +76,25 @@ impl<'a> RoleView<'a> {
             normalize(&role)
         });
         new == old
+    }
+
+    /// Returns whether the role has the same `scaling` and sub-roles as `old`, whatever their replicas.
+    pub fn has_scaling_of(&self, old: &Self) -> bool {
+        let [new, old] = [self.role, old.role].map(|role| {
+            let sub_roles = role.sub_roles().iter().map(|it| {
+                let settings = (it.scaling_mode(), &it.max_surge, &it.max_unavailable);
+                (&it.name, settings)
+            });
+            (role.scaling_mode(), BTreeMap::from_iter(sub_roles))
+        });
+        new == old
+    }
+
+    /// Returns whether the role differs from `old` at most in its labels and annotations.
+    pub fn differs_only_in_metadata(&self, old: &Self) -> bool {
+        self.has_scaling_of(old)
+            && self.replicas() == old.replicas()
+            && normalize(self.raw_spec) == normalize(old.raw_spec)
     }
 
     /// Returns the paths at which the role or its pod templates set a label.

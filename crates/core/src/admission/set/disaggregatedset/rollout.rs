@@ -73,15 +73,28 @@ pub(super) fn check_timings(
     }
 }
 
-/// Validates `maxConcurrentSliceUpdates`.
-pub(super) fn check_concurrent_slices(spec: &DisaggregatedSetSpec, errors: &mut ErrorList) {
-    const PATH: &str = "spec.maxConcurrentSliceUpdates";
-    let Some(value) = &spec.max_concurrent_slice_updates else {
-        return;
-    };
-    if check_limit(PATH.to_owned(), value, errors).is_some_and(IntOrPercent::is_zero) {
-        let detail = "must not be 0; to stop a rollout, run `kubectl lws rollout pause`";
-        errors.invalid(PATH, value, detail);
+/// Validates `rolloutStrategy` of the DisaggregatedSet, and the former name of its limit on slices.
+pub(super) fn check_strategy(spec: &DisaggregatedSetSpec, errors: &mut ErrorList) {
+    const PATH: &str = "spec.rolloutStrategy.maxConcurrentSlices";
+    const FORMER_PATH: &str = "spec.maxConcurrentSliceUpdates";
+    let former = spec.max_concurrent_slice_updates.as_ref();
+    for (path, value) in [(PATH, spec.max_concurrent_slices()), (FORMER_PATH, former)] {
+        if let Some(value) = value
+            && check_limit(path.to_owned(), value, errors).is_some_and(IntOrPercent::is_zero)
+        {
+            let detail = "must not be 0; to stop a rollout, run `kubectl lws rollout pause`";
+            errors.invalid(path, value, detail);
+        }
+    }
+    if former.is_some() {
+        errors.warn(format!("{FORMER_PATH} is deprecated; use {PATH} instead"));
+    }
+    if spec.active_canary().is_some() {
+        errors.warn(
+            "lws does not start or advance a canary: while spec.rolloutStrategy.canary.percent is \
+             below 100, no group is updated to new templates"
+                .to_owned(),
+        );
     }
 }
 
@@ -95,17 +108,9 @@ fn check_limits(
     errors: &mut ErrorList,
 ) {
     let unavailable_path = format!("{path}.maxUnavailable");
-    let (Some(valid_unavailable), Some(valid_surge)) = (
-        check_limit(unavailable_path.clone(), unavailable, errors),
-        check_limit(format!("{path}.maxSurge"), surge, errors),
-    ) else {
-        return;
-    };
-    let is_blocked = match replicas {
-        Some(replicas) => blocks_rollout(unavailable, surge, replicas.max(0)),
-        None => valid_unavailable.is_zero() && valid_surge.is_zero(),
-    };
-    if is_blocked {
+    check_limit(unavailable_path.clone(), unavailable, errors);
+    check_limit(format!("{path}.maxSurge"), surge, errors);
+    if blocks_rollout(unavailable, surge, replicas.unwrap_or(1)) {
         errors.invalid(unavailable_path, unavailable, BOTH_ZERO);
     }
 }

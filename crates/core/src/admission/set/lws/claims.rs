@@ -1,14 +1,20 @@
 //! Validates volume claim templates and their retention policy.
 
+use std::sync::Arc;
+
 use lws_api::template::ClaimTemplate;
+use serde_json::{Value, json};
 
 use super::metadata::check_labels;
 use super::view::LwsView;
-use crate::model::ErrorList;
-use crate::model::json::raw;
+use crate::model::json::{list_at, raw, str_at};
+use crate::model::{ErrorList, FieldError, StatefulSet};
 use crate::resources::claims::normalized;
 
 const TEMPLATES_PATH: &str = "spec.leaderWorkerTemplate.volumeClaimTemplates";
+const IMMUTABLE: &str = "the number, order, names, accessModes, storageClassName, volumeMode and \
+    resources of the templates are immutable; to resize volumes, edit the existing \
+    PersistentVolumeClaims instead; for other changes, create a new LeaderWorkerSet";
 const POLICY_PATH: &str = "spec.leaderWorkerTemplate.persistentVolumeClaimRetentionPolicy";
 
 pub(super) fn check(new: &LwsView<'_>, old: Option<&LwsView<'_>>, errors: &mut ErrorList) {
@@ -22,20 +28,49 @@ pub(super) fn check(new: &LwsView<'_>, old: Option<&LwsView<'_>>, errors: &mut E
     let Some(old) = old else {
         return warn_of_unused_fields(new, errors);
     };
-    let [current, previous] = [new, old].map(|lws| {
-        let labels: Vec<_> = claims(lws).map(|(_, claim)| claim.labels()).collect();
-        let templates = normalized(claims(lws).map(|(_, claim)| claim.to_value()));
-        (labels, templates)
-    });
-    // Claim templates are immutable, unless the stored ones lack required fields and must be
-    // corrected.
+    let [current, previous] =
+        [new, old].map(|lws| immutable_fields(claims(lws).map(|(_, claim)| claim.to_value())));
+    // Allow any change if the stored templates lack required fields, because they must be corrected.
     if current != previous && missing_fields(old).is_empty() {
-        errors.forbidden(
-            TEMPLATES_PATH,
-            "field is immutable, as in a StatefulSet; to resize volumes, edit the existing \
-             PersistentVolumeClaims instead; for other changes, create a new LeaderWorkerSet",
-        );
+        errors.forbidden(TEMPLATES_PATH, IMMUTABLE);
     }
+}
+
+/// Removes the error about changed claim templates if the update of `lws` gives them the immutable
+/// fields of its leader StatefulSet. That repairs a set that was edited under upstream v1.0.0, which
+/// had no such check.
+pub fn allow_stored_claim_templates(
+    lws: &Value,
+    leader_sts: impl FnOnce() -> Option<Arc<StatefulSet>>,
+    errors: &mut ErrorList,
+) {
+    let is_about_change = |error: &FieldError| error.detail == IMMUTABLE;
+    let templates = list_at(lws, "/spec/leaderWorkerTemplate/volumeClaimTemplates");
+    if errors.iter().any(is_about_change)
+        && let Some(sts) = leader_sts()
+        && sts
+            .meta
+            .is_controlled_by(&str_at(lws, "/metadata/uid").into())
+        && immutable_fields(sts.unpack_claim_templates()) == immutable_fields(templates.to_vec())
+    {
+        errors.retain(|error| !is_about_change(error));
+    }
+}
+
+/// Reduces claim templates to the fields that cannot change, in a form that can be compared.
+fn immutable_fields(templates: impl IntoIterator<Item = Value>) -> Value {
+    normalized(templates.into_iter().map(|template| {
+        let field = |name: &str| raw(&template, "/spec").get(name);
+        json!({
+            "metadata": {"name": raw(&template, "/metadata/name")},
+            "spec": {
+                "accessModes": field("accessModes"),
+                "resources": field("resources"),
+                "storageClassName": field("storageClassName"),
+                "volumeMode": field("volumeMode"),
+            },
+        })
+    }))
 }
 
 /// Denies templates from which Kubernetes cannot create a claim.

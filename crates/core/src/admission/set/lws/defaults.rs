@@ -11,6 +11,7 @@ use lws_api::leaderworkerset::{
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use crate::model::json::list_at_mut;
 use crate::resources::non_default_fields;
 
 /// Applies the defaults to a LeaderWorkerSet in place. Values of the wrong type are left unchanged.
@@ -41,8 +42,22 @@ pub fn default(object: &mut Value) {
     if let Some(strategy) = spec.get_mut("rolloutStrategy") {
         default_strategy(strategy, &empty);
     }
+    default_network(spec);
+}
+
+/// Completes the `networkConfig` of each role that has one, because upstream's CRD requires its
+/// `subdomainPolicy`. A role gets its other defaults from the CRD schema.
+pub fn default_roles(ds: &mut Value) {
+    for role in list_at_mut(ds, "/spec/roles") {
+        if let Some(spec) = role.get_mut("spec") {
+            default_network(spec);
+        }
+    }
+}
+
+fn default_network(spec: &mut Value) {
     if let Some(network) = spec.get_mut("networkConfig") {
-        let subdomain_policy = Some(empty.subdomain_policy());
+        let subdomain_policy = Some(LeaderWorkerSetSpec::default().subdomain_policy());
         fill(network, &NetworkConfig { subdomain_policy }, None);
     }
 }

@@ -3,10 +3,12 @@
 
 use lws_api::names::annotation::{EXCLUSIVE_TOPOLOGY, SUBGROUP_EXCLUSIVE_TOPOLOGY};
 use lws_api::placement::GroupPlacementType;
+use serde_json::Value;
 
 use super::view::{LwsView, annotation_path};
 use crate::admission::formats::is_qualified_name;
 use crate::model::ErrorList;
+use crate::model::state::Annotated as _;
 
 pub(in crate::admission) const GROUP_PLACEMENT_PATH: &str = "spec.placementPolicy";
 pub(in crate::admission) const SUBGROUP_PLACEMENT_PATH: &str = "spec.placementPolicy.subGroup";
@@ -29,14 +31,18 @@ pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
     );
     if spec.subgroup_topology().is_some() && lws.template().sub_group_policy.is_none() {
         errors.invalid(
-            format!("{SUBGROUP_PLACEMENT_PATH}.type"),
+            SUBGROUP_PLACEMENT_PATH,
             GroupPlacementType::ExclusiveTopology,
             "requires spec.leaderWorkerTemplate.subGroupPolicy",
         );
     }
     if spec.placement_policy.is_some() && group.is_some() && group == subgroup {
+        let path = match spec.subgroup_topology() {
+            Some(_) => SUBGROUP_PLACEMENT_PATH,
+            None => GROUP_PLACEMENT_PATH,
+        };
         errors.invalid(
-            format!("{SUBGROUP_PLACEMENT_PATH}.topology"),
+            format!("{path}.topology"),
             subgroup,
             "must differ from the topology key of the group",
         );
@@ -48,6 +54,20 @@ pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
             "exclusive placement can conflict with the pod template annotation {key} and leave \
              pods unschedulable"
         ));
+    }
+}
+
+/// Warns of each annotation that `spec.placementPolicy` replaces, even if it is empty.
+pub(in crate::admission) fn warn_of_deprecated_annotations(lws: &Value, errors: &mut ErrorList) {
+    for (key, field) in [
+        (EXCLUSIVE_TOPOLOGY, GROUP_PLACEMENT_PATH),
+        (SUBGROUP_EXCLUSIVE_TOPOLOGY, SUBGROUP_PLACEMENT_PATH),
+    ] {
+        if lws.get_annotation(key).is_some() {
+            errors.warn(format!(
+                "annotation {key} is deprecated; use {field} instead"
+            ));
+        }
     }
 }
 

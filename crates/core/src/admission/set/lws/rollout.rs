@@ -39,8 +39,8 @@ pub(super) fn check(
     );
     warn_of_short_progress_deadline("spec", new, new.progress_deadline_seconds, errors);
     // If `maxUnavailable` and `maxSurge` are both 0, deny only an update that changes them or
-    // `replicas`. The scale subresource bypasses this webhook and can make a percentage round down
-    // to 0. Updates of other fields must still work then.
+    // `replicas`. The scale subresource bypasses this webhook and can raise `replicas` from 0.
+    // Updates of other fields must still work then.
     let inputs = |spec: &LeaderWorkerSetSpec| {
         let limits = [spec.max_unavailable(), spec.max_surge()];
         (
@@ -114,22 +114,22 @@ pub(in crate::admission) fn check_limit(
     None
 }
 
-/// Returns whether a rollout of `replicas` groups could neither remove nor add a group.
+/// Returns whether a set with `replicas` groups has both limits written as 0. A percentage that only
+/// rounds down to 0 is valid, because the controller then allows one unavailable group.
 pub(in crate::admission) fn blocks_rollout(
     unavailable: &IntOrString,
     surge: &IntOrString,
     replicas: i32,
 ) -> bool {
-    replicas != 0
-        && scale(unavailable, replicas, Round::Down) == 0
-        && scale(surge, replicas, Round::Up) == 0
+    let is_zero = |limit| IntOrPercent::parse_strict(limit).is_some_and(IntOrPercent::is_zero);
+    replicas != 0 && is_zero(unavailable) && is_zero(surge)
 }
 
 /// Returns the number of groups that a rollout may add, which is at most the replicas.
 pub(super) fn max_surge(spec: &LeaderWorkerSetSpec) -> i64 {
-    scale(&spec.max_surge(), spec.replicas(), Round::Up).min(spec.replicas().into())
-}
-
-fn scale(value: &IntOrString, replicas: i32, round: Round) -> i64 {
-    IntOrPercent::parse_strict(value).map_or(0, |value| value.scale(replicas.into(), round))
+    let replicas = spec.replicas().into();
+    let limit = IntOrPercent::parse_strict(&spec.max_surge());
+    limit
+        .map_or(0, |it| it.scale(replicas, Round::Up))
+        .min(replicas)
 }

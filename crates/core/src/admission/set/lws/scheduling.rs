@@ -17,7 +17,7 @@ use policy::{CoveredPods, PodGroupConfig};
 use super::replicas::SIZE_PATH;
 use super::view::LwsView;
 use crate::admission::set::volcano::{self, AnnotatedGroup};
-use crate::model::{Capabilities, ErrorList, Kind, Level, SchedulerProvider};
+use crate::model::{Capabilities, ErrorList, Level, SchedulerProvider};
 
 const PATH: &str = "spec.scheduling";
 
@@ -35,9 +35,7 @@ pub(super) fn check(
     check_spec(new, old, had_scheduling, capabilities, errors);
     // Skip the Volcano annotations of a child of a DisaggregatedSet. They are validated together
     // with the annotations of that DisaggregatedSet.
-    let mut owners = new.metadata.controllers();
-    let is_role = owners.any(|owner| owner.kind == Kind::DisaggregatedSet.name());
-    if capabilities.scheduler_provider == Some(SchedulerProvider::Volcano) && !is_role {
+    if capabilities.scheduler_provider == Some(SchedulerProvider::Volcano) && !new.is_role() {
         errors.ratchet(new, old, check_volcano_annotations);
     }
 }

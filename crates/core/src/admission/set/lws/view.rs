@@ -5,6 +5,7 @@ use lws_api::template::PodTemplate;
 use serde_json::Value;
 
 use crate::admission::object::SubmittedMetadata;
+use crate::model::Kind;
 
 /// The field path of the group template.
 pub(in crate::admission) const TEMPLATE_PATH: &str = "spec.leaderWorkerTemplate";
@@ -25,6 +26,13 @@ pub(in crate::admission) struct LwsView<'a> {
 impl LwsView<'_> {
     pub fn is_hash(&self) -> bool {
         self.spec.group_identity() == GroupIdentity::Hash
+    }
+
+    /// Returns whether a DisaggregatedSet controls this set. A rule that a stored role may break must
+    /// skip such a set, or the role could not get a new revision or slice.
+    pub fn is_role(&self) -> bool {
+        let mut controllers = self.metadata.controllers();
+        controllers.any(|owner| owner.kind == Kind::DisaggregatedSet.name())
     }
 
     pub fn uses_kueue(&self) -> bool {

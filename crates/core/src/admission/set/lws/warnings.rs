@@ -1,13 +1,12 @@
 //! Warns of settings that have no effect or a surprising one. They are not denied, because upstream
 //! accepts them.
 
-use lws_api::leaderworkerset::{LeaderWorkerSetSpec, SubGroupPolicyType};
+use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::annotation::{EXCLUSIVE_TOPOLOGY, RECREATE_AFTER_START};
-use lws_api::names::{TPU_RESOURCE, label};
+use lws_api::names::label;
 use lws_api::template::PodTemplate;
 
 use super::view::LwsView;
-use crate::admission::pod::requests_tpus;
 use crate::model::ErrorList;
 use crate::resources::affinity::{has_own_affinity, has_subgroup_affinity};
 
@@ -88,9 +87,9 @@ fn check_placement(spec: &LeaderWorkerSetSpec, errors: &mut ErrorList) {
 }
 
 fn check_subgroups(lws: &LwsView<'_>, errors: &mut ErrorList) {
-    let Some(policy) = &lws.template().sub_group_policy else {
+    if lws.template().sub_group_policy.is_none() {
         return;
-    };
+    }
     let key = label::SUBGROUP_INDEX;
     if lws
         .pod_templates()
@@ -101,26 +100,6 @@ fn check_subgroups(lws: &LwsView<'_>, errors: &mut ErrorList) {
             "label {key} of a pod template disables subGroupPolicy for its pods"
         ));
     }
-    let [leader, worker] = lws.pod_templates().map(|pod| {
-        let mut containers = pod.containers().into_iter().chain(pod.init_containers());
-        containers.any(|container| requests_tpus(&container))
-    });
-    let size = policy.sub_group_size.unwrap_or_default();
-    if !worker || size < 2 || policy.policy_type() == SubGroupPolicyType::LeaderExcluded {
-        return;
-    }
-    // Warn if the first subgroup does not have exactly `subGroupSize` TPU hosts, which depends on
-    // whether the leader requests TPUs. The hosts of a TPU slice are wired together, so their
-    // number must match the hardware.
-    let hosts = match (leader, lws.spec.size() % size == 0) {
-        (true, false) => size.saturating_add(1),
-        (false, true) => size - 1,
-        (true, true) | (false, false) => return,
-    };
-    errors.warn(format!(
-        "the TPU slice of the first subgroup has a size of {hosts}, not {size}; the leader should \
-         request {TPU_RESOURCE} if and only if subGroupSize divides size"
-    ));
 }
 
 fn check_recreate_after_start(lws: &LwsView<'_>, errors: &mut ErrorList) {
@@ -195,24 +174,6 @@ mod tests {
                 "leaderTemplate": leader, "workerTemplate": worker,
             });
             assert_warning(annotations, &group, expected);
-        }
-    }
-
-    #[test]
-    fn warns_of_a_tpu_slice_of_another_size_than_the_subgroups() {
-        let pod = |tpus: i32| json!({"spec": {"containers": [{"resources": {"limits": {TPU_RESOURCE: tpus}}}]}});
-        for (size, type_, leader, expected) in [
-            (3, "LeaderWorker", 4, Some("size of 3, not 2")),
-            (3, "LeaderWorker", 0, None),
-            (3, "LeaderExcluded", 4, None),
-            (4, "LeaderWorker", 4, None),
-            (4, "LeaderWorker", 0, Some("size of 1, not 2")),
-        ] {
-            let group = json!({
-                "size": size, "subGroupPolicy": {"subGroupSize": 2, "subGroupPolicyType": type_},
-                "leaderTemplate": pod(leader), "workerTemplate": pod(4),
-            });
-            assert_warning(&json!({}), &group, expected);
         }
     }
 

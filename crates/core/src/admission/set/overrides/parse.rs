@@ -17,11 +17,12 @@ const MAX_BYTES: usize = 16 << 10;
 /// The fields that the `overrides` annotation can set, besides the [`EXTENSIONS`]. Never list a
 /// field that changes a running pod, or that would let the annotation's author run more pods than a
 /// rollout does.
-const OTHER_FIELDS: [&str; 8] = [
+const OTHER_FIELDS: [&str; 9] = [
     "groupIdentity",
     "leaderWorkerTemplate.maxGroupRestarts",
     "leaderWorkerTemplate.restartBackoff",
     "podTerminationPolicy",
+    "rolloutStrategy.maxConcurrentSlices",
     "rolloutStrategy.rollingUpdateConfiguration.maxSurge",
     "rolloutStrategy.rollingUpdateConfiguration.maxUnavailable",
     "scalingPolicy.scaleUpDuringRollout",
@@ -124,10 +125,13 @@ impl Overrides {
             .map_err(|detail| FieldError::new(path(), FieldErrorType::Invalid, detail))?;
         check_fields(kind, &fields)?;
         let at_creation = creation::take_fields(&mut fields);
-        let (of_set, of_roles): (Map<_, _>, Map<_, _>) =
+        let (mut of_set, mut of_roles): (Map<_, _>, Map<_, _>) =
             fields.into_iter().partition(|(name, _)| {
                 kind == Kind::LeaderWorkerSet || schema_at(&SCHEMAS.ds, name).is_some()
             });
+        if kind == Kind::DisaggregatedSet {
+            move_limits_to_roles(&mut of_set, &mut of_roles);
+        }
         Ok(Self {
             of_set: of_set.into(),
             of_roles: of_roles.into(),
@@ -145,6 +149,19 @@ impl Overrides {
                 || self.at_creation.pointer(&pointer).is_some()
         };
         fields().any(|field| has(field) && path.contains(&format!("spec.{field}")))
+    }
+}
+
+/// Divides `rolloutStrategy`, of which both a DisaggregatedSet and its roles have one.
+fn move_limits_to_roles(of_set: &mut Map<String, Value>, of_roles: &mut Map<String, Value>) {
+    let Some((name, Value::Object(mut strategy))) = of_set.remove_entry("rolloutStrategy") else {
+        return;
+    };
+    if let Some((field, limits)) = strategy.remove_entry("rollingUpdateConfiguration") {
+        of_roles.insert(name.clone(), json!({field: limits}));
+    }
+    if !strategy.is_empty() {
+        of_set.insert(name, strategy.into());
     }
 }
 

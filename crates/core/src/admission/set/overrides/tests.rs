@@ -565,3 +565,17 @@ fn null_is_an_absent_field_and_a_whole_number_an_integer() {
         assert_eq!(typed, plain);
     }
 }
+
+#[test]
+fn rollout_strategy_is_divided_between_a_disaggregated_set_and_its_roles() {
+    let overrides =
+        "rolloutStrategy: {maxConcurrentSlices: 1, rollingUpdateConfiguration: {maxSurge: 2}}";
+    let mut set = create(Kind::DisaggregatedSet, Some(overrides), "");
+    assert_eq!(
+        set["spec"]["rolloutStrategy"],
+        yaml("maxConcurrentSlices: 1")
+    );
+    let strategy = &group_spec(&mut set)["rolloutStrategy"];
+    assert_eq!(strategy["rollingUpdateConfiguration"]["maxSurge"], 2);
+    assert!(strategy.get("maxConcurrentSlices").is_none(), "{strategy}");
+}

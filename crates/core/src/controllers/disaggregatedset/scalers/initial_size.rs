@@ -40,7 +40,13 @@ pub fn initial_replicas(
         (Some(role), Some(sub_role)) => sub_role_size(role, previous, revision, sub_role),
         _ => role_size(&unit.role, previous, revision),
     };
-    let candidates = previous_roles(&unit.role, ds, children, scaler);
+    // Ignore removed slices. Their groups would otherwise be added to those of the remaining slice.
+    // Test: `removed_slices_do_not_add_to_the_size_of_a_new_scaler`.
+    let mut children = children.clone();
+    children
+        .list
+        .retain(|child| i64::from(child.slice) < ds.spec.slices().into());
+    let candidates = previous_roles(&unit.role, ds, &children, scaler);
     candidates.iter().map(size).max().unwrap_or(1)
 }
 

@@ -228,3 +228,10 @@ fn new_scalers_preserve_the_sizes_of_sub_roles() {
     assert_eq!(initial(both(), "c", Some("x")), 6);
     assert_eq!(initial(both(), "c", Some("y")), 1);
 }
+
+#[test]
+fn removed_slices_do_not_add_to_the_size_of_a_new_scaler() {
+    let groups = json!({"spec": {"replicas": 3}});
+    let children = [0, 1].map(|slice| child("pd", slice, "new", "a", groups.clone()));
+    assert_eq!(initial(children.to_vec(), "a", None), 3);
+}

@@ -1,7 +1,7 @@
 //! Decides which slices may continue their rollout, and which must wait.
 //!
-//! At most `maxConcurrentSliceUpdates` slices are updating at a time. A slice is updating from the
-//! creation of its new LeaderWorkerSets until only the new revision is left and serves. Without
+//! At most `maxConcurrentSlices` slices are updating at a time, in the order of their indexes. A slice
+//! is updating from its first rollout step until only the new revision is left and serves. Without
 //! that field, only the last serving slice waits, and only if its update could stop it. A pause or a
 //! missed deadline also stops slices that are already updating.
 
@@ -15,9 +15,9 @@ use lws_api::disaggregatedset::DisaggregatedSetSpec;
 
 use super::revisions::Revisions;
 use super::running;
-use super::state::{Slice, SliceStop};
+use super::state::{ChildSummary, Slice, SliceStop};
 use super::units;
-use crate::model::{IntOrPercent, Round, is_rollback};
+use crate::model::{IntOrPercent, Round};
 
 /// The settings and the state that can stop the rollout of a slice. With the default value, no
 /// slice is stopped.
@@ -30,20 +30,20 @@ pub struct SlicePacing {
     /// Whether the rollout must not start until a surge eviction (replacing a group before evicting
     /// it) has ended.
     pub awaits_surge_eviction: bool,
-    /// `maxConcurrentSliceUpdates`, in slices; `None` if there is no limit.
+    /// `maxConcurrentSlices`, in slices; `None` if there is no limit.
     pub max_updating: Option<usize>,
-    /// Whether the set has several slices and no `maxConcurrentSliceUpdates`.
+    /// Whether the set has several slices and no `maxConcurrentSlices`.
     pub keeps_one_serving: bool,
     /// Whether a dry run of the new revision has failed, so that no further slice starts to update.
     pub is_rejected: bool,
 }
 
 impl SlicePacing {
-    /// Reads `maxConcurrentSliceUpdates` from `spec`. A limit that is malformed or rounds down to 0
+    /// Reads `maxConcurrentSlices` from `spec`. A limit that is malformed or rounds down to 0
     /// counts as 1.
     pub fn from_spec(spec: &DisaggregatedSetSpec) -> Self {
         let slices = u32::try_from(spec.slices()).unwrap_or_default();
-        let max_updating = spec.max_concurrent_slice_updates.as_ref().map(|value| {
+        let max_updating = spec.max_concurrent_slices().map(|value| {
             let limit = IntOrPercent::resolve(value, slices, Round::Down).unwrap_or_default();
             usize::try_from(limit.max(1)).unwrap_or(usize::MAX)
         });
@@ -75,12 +75,8 @@ impl SliceConcurrency {
         if pacing == SlicePacing::default() {
             return Self::default();
         }
-        let first_created = first_created(slices);
-        let all_progress: Vec<SliceProgress> = slices
-            .iter()
-            .map(|slice| SliceProgress::new(slice, &first_created))
-            .collect();
-        let copy_source = copy_source(slices, &all_progress, &first_created);
+        let all_progress: Vec<SliceProgress> = slices.iter().map(SliceProgress::new).collect();
+        let copy_source = copy_source(slices, &all_progress);
         let queue = if pacing.is_paused || pacing.awaits_surge_eviction {
             Vec::new()
         } else {
@@ -123,8 +119,10 @@ struct SliceProgress {
     target_serves: bool,
     old_revisions: usize,
     has_old_groups: bool,
-    /// Whether the user has returned to a revision that is older than all others in the slice.
-    is_rollback: bool,
+    /// Whether the new revision has no replicas, and the old ones have their full size.
+    is_before_first_step: bool,
+    /// Whether every role of the new revision has been available in this slice.
+    was_target_available: bool,
     /// Whether `maxUnavailable` lets the update stop all groups of a role.
     may_go_down: bool,
     /// The revisions that serve; `None` while that is unknown.
@@ -185,7 +183,7 @@ impl TargetGroups {
 }
 
 impl SliceProgress {
-    fn new(slice: &Slice, first_created: &FirstCreated<'_>) -> Self {
+    fn new(slice: &Slice) -> Self {
         let revisions = Revisions::new(slice);
         let by_age = running::by_age(slice, &revisions);
         let units = units::list(slice, &revisions);
@@ -196,14 +194,17 @@ impl SliceProgress {
                     .map(|(children, _)| children.revision.clone())
                     .collect()
             });
-        let created = |revision| first_created.get(revision).copied().flatten();
-        let old = revisions.old.iter().map(|old| created(old.revision));
+        let target = || revisions.target.values();
+        let has_full_size = |child: &ChildSummary| Some(child.replicas) >= child.initial;
         Self {
             target_children: TargetChildren::of(slice, &revisions),
             target_groups: TargetGroups::of(&revisions),
             old_revisions: revisions.old.len(),
             has_old_groups: revisions.old.iter().any(|old| !old.is_retired()),
-            is_rollback: is_rollback(old, created(&slice.revision)),
+            is_before_first_step: target().all(|child| child.replicas == 0)
+                && revisions.old_children().all(has_full_size),
+            was_target_available: !revisions.target.is_empty()
+                && target().all(|child| child.was_ever_available || child.replicas == 0),
             may_go_down: units
                 .iter()
                 .any(|unit| (1..=unit.limits.max_unavailable).contains(&unit.desired)),
@@ -223,16 +224,25 @@ impl SliceProgress {
         !self.has_begun() && self.old_revisions == 0
     }
 
+    /// Checks whether the slice has yet to start its update. It may already have empty
+    /// LeaderWorkerSets of the new revision, as upstream creates them for a canary of 0%.
+    // Test: `slice_whose_new_children_are_empty_has_not_started`.
     fn wants_to_update(&self) -> bool {
-        !self.has_begun() && self.old_revisions > 0
+        self.old_revisions > 0
+            && (!self.has_begun() || (self.is_before_first_step && self.has_old_groups))
     }
 
-    /// Checks whether the slice counts against `maxConcurrentSliceUpdates`. An updated slice still
-    /// counts while it cannot serve. Otherwise a revision that crashes some time after starting
-    /// would take down every slice.
+    /// Checks whether the slice counts against `maxConcurrentSlices`.
+    ///
+    /// An updated slice counts again if it stops serving. Otherwise a revision that crashes some time
+    /// after starting would take down every slice. An added slice does not count while it starts.
     // Test: `slices_wait_while_the_maximum_number_is_updating`.
     fn is_updating(&self) -> bool {
-        !self.wants_to_update() && (self.old_revisions > 0 || !self.target_serves)
+        match self.old_revisions {
+            0 => self.was_target_available && !self.target_serves,
+            1 => !self.wants_to_update(),
+            _ => true,
+        }
     }
 
     /// Checks whether the new revision has fully replaced the old ones, so that the slice never
@@ -267,15 +277,11 @@ impl SliceProgress {
 /// Returns the slices that must wait before they start updating, in the order in which they will
 /// start.
 fn queue(slices: &[SliceProgress], pacing: SlicePacing) -> Vec<usize> {
-    let mut candidates: Vec<(usize, &SliceProgress)> = slices
+    let candidates: Vec<(usize, &SliceProgress)> = slices
         .iter()
         .enumerate()
         .filter(|(_, slice)| slice.wants_to_update())
         .collect();
-    // Update slices that do not serve first, then slices with several old revisions from an
-    // interrupted rollout.
-    candidates.sort_by_key(|(_, slice)| (!slice.is_down(), slice.old_revisions == 1));
-
     let starts_anywhere = slices
         .iter()
         .any(|it| it.target_groups != TargetGroups::Available);
@@ -289,32 +295,19 @@ fn queue(slices: &[SliceProgress], pacing: SlicePacing) -> Vec<usize> {
         .count();
     let mut queue = Vec::new();
     for (index, slice) in candidates {
-        // If the new revision is failing or has missed its deadline, start no further slice while
-        // any new group is unavailable.
-        // Test: `missed_deadline_stops_a_slice_until_its_new_groups_are_ready`.
-        let keeps_serving =
-            serves_anywhere || slice.is_down() || !slice.may_go_down || not_down > 1;
-        let may_begin = if pacing.awaits_target && starts_anywhere {
+        let may_begin = if pacing.awaits_target && starts_anywhere && !slice.has_begun() {
+            // If the new revision is failing or has missed its deadline, start no further slice
+            // while any new group is unavailable.
+            // Test: `missed_deadline_stops_a_slice_until_its_new_groups_are_ready`.
             false
         } else if pacing.keeps_one_serving {
             // Test: `slices_of_one_group_per_role`.
-            keeps_serving
-        } else if slice.is_rollback && keeps_serving {
-            // A rollback ignores `maxConcurrentSliceUpdates`, unless it could take down the last
-            // slice that serves.
-            // Test: `rollback_waits_only_if_it_would_stop_the_last_slice_that_serves`.
-            true
-        } else if slice.is_down() && (serves_anywhere || !starts_anywhere) {
-            // A slice that is down updates regardless of `maxConcurrentSliceUpdates`. The exception
-            // is a new revision that is still starting and serves nowhere: it may be bad, and the
-            // old groups may recover.
-            // Test: `slice_that_is_down_ignores_the_limit_unless_the_target_serves_nowhere_yet`.
-            true
+            serves_anywhere || slice.is_down() || !slice.may_go_down || not_down > 1
         } else {
-            free > 0
+            slice.is_updating() || free > 0
         };
         if may_begin {
-            free = free.saturating_sub(1);
+            free = free.saturating_sub(usize::from(!slice.is_updating()));
             not_down -= usize::from(!slice.is_down());
         } else {
             queue.push(index);
@@ -341,11 +334,8 @@ fn first_created(slices: &[Slice]) -> FirstCreated<'_> {
 /// Prefers a revision that serves, then the oldest revision, then the slice with the most
 /// LeaderWorkerSets. Returns `None` if the result is the current revision, which is built from the
 /// spec.
-fn copy_source(
-    slices: &[Slice],
-    all_progress: &[SliceProgress],
-    first_created: &FirstCreated<'_>,
-) -> Option<(usize, Arc<str>)> {
+fn copy_source(slices: &[Slice], all_progress: &[SliceProgress]) -> Option<(usize, Arc<str>)> {
+    let first_created = first_created(slices);
     let mut candidates = Vec::new();
     for (index, (slice, progress)) in zip(slices, all_progress).enumerate() {
         let mut sizes: BTreeMap<&Arc<str>, usize> = BTreeMap::new();

@@ -103,8 +103,23 @@ fn assess<'a>(
     let Some(rollout) = units::planner_input(slice, revisions, units) else {
         return RolloutStage::AwaitObservation;
     };
-    let decision = planner::decide(&rollout);
+    let decision = match planner::decide(&rollout) {
+        Ok(RolloutDecision::Complete) if would_keep_unready_groups(revisions, units) => {
+            Ok(RolloutDecision::AwaitingReadiness)
+        }
+        decision => decision,
+    };
     RolloutStage::Planned(rollout, decision)
+}
+
+/// Checks whether the deferred scale-down that follows the rollout would remove ready groups and keep
+/// unready ones. For example, 4 of 6 Ordinal groups are desired, and groups 0 and 1 are unready.
+// Test: `rollout_completes_only_once_the_groups_that_remain_are_ready`.
+fn would_keep_unready_groups(revisions: &Revisions<'_>, units: &[RolloutUnit<'_>]) -> bool {
+    revisions.target.values().any(|child| {
+        let desired = units::desired_of(units, &child.role);
+        child.replicas > desired && child.first_unready_index.is_some_and(|it| it < desired)
+    })
 }
 
 impl RolloutStage<'_> {
@@ -350,12 +365,7 @@ impl<'a> RolloutWrites<'a> {
             if child.sub_role_state.is_some() {
                 continue;
             }
-            let desired = self
-                .units
-                .iter()
-                .filter(|unit| unit.key.role == child.role)
-                .map(|unit| unit.desired)
-                .sum();
+            let desired = units::desired_of(self.units, &child.role);
             if child.initial != Some(desired) {
                 self.baselines.insert(child.name.clone(), desired);
             }

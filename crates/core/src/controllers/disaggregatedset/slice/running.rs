@@ -92,7 +92,7 @@ pub(super) fn count(
 }
 
 /// Checks whether `child` has the given sub-role. For `None`, checks that it has no sub-roles.
-fn has_unit(child: &ChildSummary, sub_role: Option<&str>) -> bool {
+pub(super) fn has_unit(child: &ChildSummary, sub_role: Option<&str>) -> bool {
     match sub_role {
         Some(name) => child
             .sub_role_replicas()

@@ -58,7 +58,7 @@ impl Slice {
 /// changes to `replicas`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SliceStop {
-    /// The user has paused the DisaggregatedSet.
+    /// The user has paused the DisaggregatedSet, or a canary is active.
     Paused,
     /// The slice must not start updating until other slices finish or recover, or until a surge
     /// eviction (replacing a group before evicting it) ends.
@@ -91,6 +91,8 @@ pub struct ChildSummary {
     pub initial: Option<u64>,
     /// The group counts; `None` while the cache is stale or the groups cannot be read.
     pub counts: Option<ReplicaCounts>,
+    /// With Ordinal identity, the lowest index below `replicas` that has no ready group.
+    pub first_unready_index: Option<u64>,
     /// Whether all pods exist and none is bound to a node.
     pub is_unscheduled: bool,
     /// Whether a pod has been unschedulable or over quota for at least 60 seconds.

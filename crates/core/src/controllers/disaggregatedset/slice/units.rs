@@ -142,6 +142,12 @@ pub(super) fn planner_input(
     })
 }
 
+/// Returns the desired replicas of `role`, summed over its sub-roles.
+pub(super) fn desired_of(units: &[RolloutUnit<'_>], role: &str) -> u64 {
+    let own = units.iter().filter(|unit| *unit.key.role == *role);
+    own.map(|unit| unit.desired).sum()
+}
+
 /// Extracts the sub-role counts of `role` from `counts`, which is indexed like `units`.
 pub(super) fn sub_role_counts(
     units: &[RolloutUnit<'_>],

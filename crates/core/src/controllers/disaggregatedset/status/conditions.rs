@@ -8,6 +8,7 @@ use lws_api::disaggregatedset::{ReplicaStatus, Role};
 use lws_api::progress::RolloutProgress;
 use lws_api::record::StatusRecord;
 
+use crate::controllers::disaggregatedset::canary;
 use crate::controllers::disaggregatedset::children::DsChild;
 use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
 use crate::controllers::disaggregatedset::sub_roles;
@@ -21,7 +22,7 @@ use crate::status::conditions::{
     SURGE_EVICTION, UNSCHEDULABLE, WORKERS_NOT_READY, find, find_true, has_been_available, put,
     waiting_for,
 };
-use crate::status::message::{MAX_SENTENCES, sentences, with_detail, with_effect};
+use crate::status::message::{CANARY_STOP, MAX_SENTENCES, sentences, with_detail, with_effect};
 use crate::status::progress::exceeded;
 use crate::status::record::{Observations, Stall};
 use crate::status::state::{SetFacts, SetState};
@@ -273,10 +274,11 @@ fn blocked_surge_eviction(snapshot: &DsSnapshot) -> Option<(SetState, ConditionD
 }
 
 fn paused(snapshot: &DsSnapshot) -> DsCondition {
-    if !state::is_ds_paused(&snapshot.ds.meta) {
-        return None;
+    if state::is_ds_paused(&snapshot.ds.meta) {
+        return Some(("True", ConditionDetail::paused()));
     }
-    Some(("True", ConditionDetail::paused()))
+    canary::status(snapshot)?;
+    Some(("True", ConditionDetail::new(ROLLOUT_PAUSED, CANARY_STOP)))
 }
 
 fn while_true(detail: Option<&ConditionDetail>) -> DsCondition {

@@ -89,7 +89,7 @@ impl From<ChildPatch> for SyncResult {
 /// endlessly.
 ///
 /// # Errors
-/// Fails if the recorded counts do not add up to `spec.replicas`.
+/// Fails if the child has groups, but no sub-role to which they could belong.
 // Test: `recorded_plan_finishes_before_a_new_request`.
 pub fn sync(state: &SubRoleState, request: &SyncRequest) -> Result<SyncResult, SubRoleCountsError> {
     let is_requested = request
@@ -101,9 +101,17 @@ pub fn sync(state: &SubRoleState, request: &SyncRequest) -> Result<SyncResult, S
     if !is_requested && !has_sub_role_state {
         return Ok(SyncResult::NoSubRoles);
     }
-    let is_sum = |current_counts: &SubRoleCounts| current_counts.sum() == state.replicas;
-    if !state.current_counts.as_ref().is_none_or(is_sum) {
-        return Err(SubRoleCountsError::WrongSum);
+    // If someone else has scaled the child, restore its replicas, because the recorded counts do not
+    // say to which sub-role the difference belongs.
+    // Test: `child_that_someone_else_scaled_returns_to_its_recorded_counts`.
+    if let Some(replicas) = state.current_counts.as_ref().map(SubRoleCounts::sum)
+        && replicas != state.replicas
+    {
+        return Ok(ChildPatch {
+            replicas,
+            ..unchanged(state)
+        }
+        .into());
     }
     if let Some(plan) = &state.plan {
         return Ok(converge(state, plan));

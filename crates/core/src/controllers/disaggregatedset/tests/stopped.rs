@@ -94,19 +94,20 @@ fn copy_has_the_age_of_its_original_and_no_other_content_hash() {
 #[test]
 fn waiting_slice_is_scaled_only_if_its_groups_keep_their_size() {
     let old = nginx(json!({}), json!({}));
-    for (template, is_scaled) in [
-        (
-            json!({"workerTemplate": {"spec": {"hostname": "new"}}}),
-            true,
-        ),
-        (json!({"size": 2}), false),
-        (
-            json!({"workerTemplate": {"spec": {"resources": {"requests": {"cpu": "1"}}}}}),
-            false,
-        ),
+    let renamed = json!({"workerTemplate": {"spec": {"hostname": "new"}}});
+    let larger = json!({"workerTemplate": {"spec": {"resources": {"requests": {"cpu": "1"}}}}});
+    for (template, policy, is_scaled) in [
+        (renamed.clone(), "Immediate", true),
+        (renamed, "Deferred", false),
+        (json!({"size": 2}), "Immediate", false),
+        (larger, "Immediate", false),
     ] {
         let decode = json!({"replicas": 4, "leaderWorkerTemplate": template});
-        let limit = json!({"spec": {"slices": 2, "maxConcurrentSliceUpdates": 1}});
+        let limit = json!({"spec": {
+            "slices": 2,
+            "rolloutStrategy": {"maxConcurrentSlices": 1},
+            "scalingPolicy": {"scaleUpDuringRollout": policy},
+        }});
         let ds = ds_with("nginx-disagg", json!(nginx(json!({}), decode).spec), limit);
         let children = [(0, "prefill"), (0, "decode"), (1, "prefill"), (1, "decode")]
             .map(|(slice, role)| built_child(&old, slice, "old", role));

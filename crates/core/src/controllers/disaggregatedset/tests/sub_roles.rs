@@ -292,16 +292,12 @@ fn error_in_reading_the_groups_prevents_relabeling() {
 }
 
 #[test]
-fn invalid_counts_cause_an_error_and_no_writes() {
-    let ds = sample_ds(sub_role_specs(1, 1), json!({}));
+fn child_that_someone_else_scaled_returns_to_its_recorded_counts() {
+    let ds = sample_ds(sub_role_specs(1, 2), json!({}));
     let child = current(&ds, 2, count_annotations(r#"{"x":1,"y":2}"#));
-    let name = child.name().clone();
-    let plan = planned(&with_groups(ds, child, &["x", "y"]));
-    assert!(plan.plan.steps.is_empty());
-    assert_eq!(
-        plan.plan.errors[0].message,
-        format!("slice 0: sub-role counts of {name}: the counts do not add up to spec.replicas")
-    );
+    let plan = planned(&with_groups(ds, child, &["x", "y"])).plan;
+    assert!(plan.errors.is_empty(), "{:?}", plan.errors);
+    assert_eq!(plan.steps[0].body()["spec"]["replicas"], 3);
 }
 
 #[test]

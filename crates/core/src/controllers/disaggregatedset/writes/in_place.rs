@@ -7,6 +7,7 @@ use lws_api::leaderworkerset::{
 };
 use serde_json::{Map, Value, json};
 
+use crate::controllers::disaggregatedset::canary;
 use crate::controllers::disaggregatedset::children::DsChild;
 use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
 use crate::controllers::disaggregatedset::targets::RoleTarget;
@@ -25,7 +26,7 @@ pub(super) fn patches(
         return Vec::new();
     };
     let current = &child.lws.spec;
-    let mut patches = Vec::new();
+    let mut patches = Vec::from_iter(canary::unmark(snapshot, child));
     if let Some(spec) = &role.spec {
         patches.extend(policies_patch(spec, current));
     }

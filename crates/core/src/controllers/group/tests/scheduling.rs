@@ -153,7 +153,7 @@ fn scheduling_errors_keep_the_leader_gated() {
         ),
         (with(unserved), "APINotAvailable"),
         (dropped_from_pod, "APINotAvailable"),
-        (dropped_from_workload, "InvalidSchedulingConfiguration"),
+        (dropped_from_workload, "SchedulingConstraintsDropped"),
         (terminating, "PodGroupCleanupBlocked"),
     ] {
         let result = fixture.reconcile("x-0");

@@ -195,20 +195,17 @@ fn leader_that_predates_the_provider_forms_no_gang() {
 }
 
 #[test]
-fn ordinal_group_waits_for_its_lws_owned_pod_group() {
-    let mut fixture = with_volcano(json!({"scheduling": {}}));
-    let result = fixture.reconcile("x-0");
-    assert_blocked(&result, "PodGroup x-0-r does not exist yet");
-    assert!(result.events().is_empty());
-    put_pod_group(&mut fixture, owner("LeaderWorkerSet", "x", "set"));
-    fixture.assert_writes("x-0", ["create StatefulSet x-0"]);
-    fixture.remove(Kind::StatefulSet, "x-0");
-    let owners = leader_owner(&fixture);
-    put_pod_group(&mut fixture, owners);
-    assert_blocked(
-        &fixture.reconcile("x-0"),
-        "PodGroup x-0-r exists and is not controlled by LeaderWorkerSet x",
-    );
+fn group_with_scheduling_uses_a_pod_group_of_its_leader_or_its_set() {
+    let scheduled = || with_volcano(json!({"scheduling": {}}));
+    scheduled().assert_writes("x-0", ["create PodGroup x-0-r", "create StatefulSet x-0"]);
+    for owners in [
+        leader_owner(&scheduled()),
+        owner("LeaderWorkerSet", "x", "set"),
+    ] {
+        let mut fixture = scheduled();
+        put_pod_group(&mut fixture, owners);
+        fixture.assert_writes("x-0", ["create StatefulSet x-0"]);
+    }
 }
 
 #[test]

@@ -9,7 +9,7 @@ use crate::controllers::hash_leaders::{LeaderState, in_revision};
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::leaderworkerset::status::summary::{
     AVAILABLE, DEGRADED, DesiredCondition, NOT_AVAILABLE, NOT_DEGRADED, NOT_PROGRESSING,
-    NOT_UPDATING, PROGRESSING, StatusSummary, UPDATING,
+    NOT_UPDATING, PROGRESSING, StatusSummary, UPDATED, UPDATING,
 };
 use crate::controllers::leaderworkerset::stop::progress_target;
 use crate::model::Timers;
@@ -198,8 +198,8 @@ impl DeploymentProgress {
         let mut list = match (self.is_rolling, self.is_degraded()) {
             (true, false) => vec![UPDATING, PROGRESSING],
             (true, true) => vec![NOT_AVAILABLE, progressing, UPDATING],
-            (false, false) if self.is_available() => vec![AVAILABLE],
-            (false, false) => vec![PROGRESSING],
+            (false, false) if self.is_available() => vec![AVAILABLE, UPDATED],
+            (false, false) => vec![PROGRESSING, UPDATED],
             (false, true) => vec![NOT_AVAILABLE, progressing, NOT_UPDATING],
         };
         list.push(if self.is_degraded() {

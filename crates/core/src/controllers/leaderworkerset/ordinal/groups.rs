@@ -36,6 +36,8 @@ pub(crate) struct OrdinalGroup {
     pub health: Health,
     /// Whether both the leader and the worker StatefulSet have the current template.
     pub is_updated: bool,
+    /// Whether the leader or the worker StatefulSet has a deletion timestamp.
+    pub is_terminating: bool,
     /// Whether the group exceeded its restart limit, and is no longer recreated.
     pub is_exhausted: bool,
     /// Whether the user has [rolled back](crate::model::was_rolled_back) from the group's revision.
@@ -74,6 +76,10 @@ pub(crate) fn groups(
             is_available: view.is_ready() && !is_waiting(leader),
             health: view.health(view.is_ready()),
             is_updated: view.is_updated(revision_key, leader_sts),
+            is_terminating: leader.meta.is_terminating()
+                || view
+                    .worker_sts()
+                    .is_some_and(|sts| sts.meta.is_terminating()),
             is_exhausted: leader.is_exhausted(),
             was_rolled_back: rolled_back.contains(leader.meta.label(label::REVISION)),
             must_release_capacity: reclaimable.contains(&leader.meta.uid),
@@ -103,6 +109,7 @@ pub(crate) fn states(groups: &[OrdinalGroup], replicas: u32) -> GroupStates {
             let state = GroupState {
                 is_ready: group.health.is_serving() && !awaits_min_ready && !is_mixed,
                 is_updated: group.has_updated_leader,
+                is_exhausted: group.is_exhausted,
                 may_be_serving: matches!(group.health, Health::LeaderOnlyReady | Health::Failed)
                     && !group.has_updated_leader
                     && !group.was_rolled_back,

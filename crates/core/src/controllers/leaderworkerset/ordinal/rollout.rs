@@ -85,6 +85,8 @@ pub struct GroupState {
     pub is_ready: bool,
     /// Whether the leader was created from the current template.
     pub is_updated: bool,
+    /// Whether the group exceeded its restart limit, and is no longer recreated.
+    pub is_exhausted: bool,
     /// Whether the group is old and unready, but its leader is Ready and so gets requests. The
     /// group may still answer them, for example if only a worker's sidecar is unready.
     pub may_be_serving: bool,
@@ -159,10 +161,22 @@ pub fn next_step(
         };
     };
     let baseline = baseline(limits, current, template_changed, groups);
+    // Once no old group is left, keep no higher index in place of an exhausted group. That group
+    // does not return by itself, so the higher index would stay forever.
+    // Test: `exhausted_group_keeps_no_higher_index_once_no_old_group_is_left`.
+    let exhausted = if template_changed || groups.values().any(|group| group.is_old()) {
+        0
+    } else {
+        count(groups, 0..limits.desired_replicas, |group| {
+            group.is_exhausted
+        })
+    };
+    let floor = limits.floor(Some(baseline)).saturating_sub(exhausted);
     let rollout = Rollout {
         limits,
         groups,
-        floor: limits.floor(Some(baseline)),
+        exhausted,
+        floor: floor.max(limits.min_serving),
         // A group that serves in place of an evicted index counts as one of the rollout's surge
         // groups, even with `maxSurge: 0`.
         // Test: `rollout_keeps_the_replacements_that_its_limits_need`.
@@ -196,6 +210,7 @@ pub fn replaceable(limits: RolloutLimits, applied: RolloutStep, groups: &GroupSt
     let rollout = Rollout {
         limits,
         groups,
+        exhausted: 0,
         floor: limits.floor(baseline),
         replicas,
     };
@@ -276,6 +291,8 @@ fn baseline(
 struct Rollout<'a> {
     limits: RolloutLimits,
     groups: &'a GroupStates,
+    /// The exhausted groups that count as done, although they are not ready.
+    exhausted: u32,
     floor: u32,
     /// The number of groups to consider. Groups at or above this index are being removed, or do not
     /// exist yet.
@@ -448,7 +465,8 @@ impl Rollout<'_> {
             |group| group.is_updated,
         );
         let limit = if waiting > 0 { API_MAX } else { self.replicas };
-        let needed = self.limits.replicas_for(unready(desired, self.groups));
+        let unready = unready(desired, self.groups).saturating_sub(self.exhausted);
+        let needed = self.limits.replicas_for(unready);
         self.retain_serving(needed.min(limit), partition)
     }
 

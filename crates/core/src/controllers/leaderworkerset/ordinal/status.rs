@@ -130,15 +130,19 @@ impl GroupCounts {
         let is_desired = group.index < limits.desired_replicas;
         self.exhausted += u32::from(group.is_exhausted);
         self.exhausted_desired += u32::from(group.is_exhausted && is_desired);
+        let is_group = group.is_complete || group.matches_index;
+        let is_in_rollout = is_group && is_desired && group.index >= limits.user_partition;
+        self.to_update += u32::from(is_in_rollout);
+        // Without a worker StatefulSet, the leader alone shows whether the rollout has reached the
+        // group.
         if !group.is_complete {
+            self.to_update_updated += u32::from(is_in_rollout && group.has_updated_leader);
             return self;
         }
-        let is_in_rollout = is_desired && group.index >= limits.user_partition;
-        self.ready += u32::from(group.is_ready);
-        self.available += u32::from(group.is_available);
+        self.ready += u32::from(group.is_ready && !group.is_terminating);
+        self.available += u32::from(group.is_available && !group.is_terminating);
         self.updated += u32::from(group.is_updated);
         self.serving += u32::from(is_desired && group.is_available && group.health.is_serving());
-        self.to_update += u32::from(is_in_rollout);
         self.to_update_updated += u32::from(is_in_rollout && group.is_updated);
         self.to_update_done += u32::from(is_in_rollout && group.is_updated && group.is_available);
         self

@@ -571,11 +571,8 @@ fn orphaned_workload_is_deleted_only_if_it_duplicates_the_workload_of_this_lws()
 }
 
 #[test]
-fn orphaned_volcano_pod_group_of_a_replaced_leader_is_deleted_unless_the_lws_owns_it() {
-    for (identity, expected) in [
-        ("Ordinal", Reason::OrphanAdopted),
-        ("Hash", Reason::OrphanObsolete),
-    ] {
+fn orphaned_volcano_pod_group_of_a_replaced_leader_is_deleted() {
+    for identity in ["Ordinal", "Hash"] {
         let lws = demo_with(merged(
             with_scheduling("{}"),
             json!({"spec": {"groupIdentity": identity}}),
@@ -590,6 +587,6 @@ fn orphaned_volcano_pod_group_of_a_replaced_leader_is_deleted_unless_the_lws_own
         let leader = leader("demo", 0).revision("new").size(3).ready().build();
         let steps =
             GangSnapshot::observe(&lws, &cache).resolve_orphans(&lws, &[("0", &leader)].into());
-        assert_eq!(steps[0].reason, expected, "{identity}");
+        assert_eq!(steps[0].reason, Reason::OrphanObsolete, "{identity}");
     }
 }

@@ -4,6 +4,7 @@ use serde_json::Value;
 
 use crate::gang_scheduling::condition::Prerequisites;
 use crate::model::Lws;
+use crate::plan::denial::ApiDenial;
 use crate::plan::outcome::{Outcome, StepResult};
 use crate::plan::{FailedWrite, Intent, Plan, Purpose, Step, WriteId};
 use crate::status::template_check;
@@ -16,6 +17,8 @@ pub(super) struct WriteResults<'a> {
     pub lws_version: Option<&'a str>,
     pub workload: WorkloadResult<'a>,
     pub dry_run: template_check::DryRunResult,
+    /// Whether a dry run found the workers invalid.
+    pub has_invalid_workers: bool,
     pub gang_prerequisites: Prerequisites,
     /// The blocked and failed writes that count as a `ReplicaFailure`.
     pub failed_writes: Vec<FailedWrite>,
@@ -47,6 +50,7 @@ impl<'a> WriteResults<'a> {
     pub fn new(lws: &Lws, plan: &'a Plan, outcome: &'a Outcome) -> Self {
         let mut lws_version = None;
         let mut workload = WorkloadResult::NoResponse;
+        let mut has_invalid_workers = false;
         let mut failed_writes = plan.blocked_writes.clone();
         for (step, result) in outcome.results_of(&plan.steps) {
             match (step.purpose, result) {
@@ -59,6 +63,9 @@ impl<'a> WriteResults<'a> {
                 (Some(Purpose::LeaderWorkload), StepResult::Found(response)) => {
                     workload = WorkloadResult::Found(response);
                 }
+                (Some(Purpose::TemplateCheck), StepResult::Rejected(ApiDenial::Invalid, _)) => {
+                    has_invalid_workers = template_check::is_of_workers(lws, step);
+                }
                 _ => {}
             }
             failed_writes.extend(replica_failure(lws, step, result));
@@ -68,6 +75,7 @@ impl<'a> WriteResults<'a> {
             lws_version,
             workload,
             dry_run: template_check::DryRunResult::new(&plan.steps, outcome),
+            has_invalid_workers,
             gang_prerequisites: Prerequisites::new(&plan.steps, outcome),
             failed_writes,
         }

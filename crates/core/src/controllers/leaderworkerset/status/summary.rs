@@ -147,6 +147,11 @@ pub(crate) const NOT_PROGRESSING: DesiredCondition = DesiredCondition {
     reason: EXHAUSTED,
     message: RECOVERY_STOPPED,
 };
+/// With Hash identity, upstream reports `UpdateInProgress` from the start, also without a rollout.
+pub(crate) const UPDATED: DesiredCondition = DesiredCondition {
+    reason: UPDATING.reason,
+    ..NOT_UPDATING
+};
 pub(crate) const NOT_UPDATING: DesiredCondition = DesiredCondition {
     kind: conditions::UPDATE_IN_PROGRESS,
     is_true: false,

@@ -6,6 +6,7 @@ use lws_api::leaderworkerset::LeaderWorkerSetStatus;
 use lws_api::names::label;
 use lws_api::record::{StatusRecord, WriteFailure};
 
+use super::invalid_template::INVALID_TEMPLATE;
 use super::summary::{AVAILABLE, UPDATING};
 use crate::controllers::leaderworkerset::status::summary::{
     DesiredCondition, NOT_AVAILABLE, NOT_UPDATING, PROGRESSING, StatusSummary,
@@ -179,8 +180,8 @@ fn set_unschedulable(
 }
 
 /// Sets `Available`, `Progressing` and `UpdateInProgress` to false if they are stored but not in
-/// `current`. Each keeps its reason, except that a reason about unschedulable groups or a missed
-/// deadline is reset.
+/// `current`. Each keeps its reason, except that a reason about unschedulable groups, a missed
+/// deadline or an invalid template is reset.
 fn clear_others(conditions: &mut [Condition], current: &[DesiredCondition], now: Timestamp) {
     for condition in conditions {
         let message = match condition.type_.as_str() {
@@ -191,8 +192,14 @@ fn clear_others(conditions: &mut [Condition], current: &[DesiredCondition], now:
             _ => continue,
         };
         message.clone_into(&mut condition.message);
-        if [UNSCHEDULABLE, DEADLINE_EXCEEDED].contains(&condition.reason.as_str()) {
-            PROGRESSING.reason.clone_into(&mut condition.reason);
+        if [UNSCHEDULABLE, DEADLINE_EXCEEDED, INVALID_TEMPLATE].contains(&condition.reason.as_str())
+        {
+            let usual = if condition.type_ == UPDATING.kind {
+                UPDATING
+            } else {
+                PROGRESSING
+            };
+            usual.reason.clone_into(&mut condition.reason);
         }
         if condition.status != "False" {
             "False".clone_into(&mut condition.status);

@@ -10,13 +10,12 @@ use std::sync::Arc;
 use lws_api::names::label;
 use serde_json::Value;
 
+use super::list_order;
 use crate::controllers::stored_revisions::{by_key, eligible, placement_of, restore};
 use crate::model::state::compute_domain::is_per_group;
 use crate::model::{self, CompactMap, GroupView, Lws, Pod, Revision, Uid, state};
 use crate::plan::ownership::is_named_after;
-use crate::resources::revision::{
-    canonical, revision_data, revision_hash, revision_name, with_compute_domains,
-};
+use crate::resources::revision::{hash_of, revision_data, revision_name, with_compute_domains};
 use crate::revision::normalize;
 
 /// The reason for creating a revision, reported in the `CreatingRevision` event.
@@ -139,7 +138,7 @@ struct DesiredData(Value);
 
 impl DesiredData {
     fn hash(&self) -> String {
-        revision_hash(&canonical(&self.0))
+        hash_of(&self.0)
     }
 
     fn semantic_eq(&self, lws: &Lws, stored: &Revision) -> bool {
@@ -147,7 +146,7 @@ impl DesiredData {
             || restore(lws, stored).is_ok_and(|restored| {
                 let has_domains = stored.has_compute_domains();
                 let data = with_compute_domains(revision_data(&restored), has_domains);
-                normalize(&data) == normalize(&self.0)
+                list_order::sorted(normalize(&data)) == list_order::sorted(normalize(&self.0))
             })
     }
 

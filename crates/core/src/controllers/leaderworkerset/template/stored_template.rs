@@ -295,6 +295,18 @@ fn adopt_values(name: &str, stored: &Value, desired: &mut Value) {
             }
         }
         (Value::Array(list), Some(key)) => {
+            // Keep the stored order of the volumes, because another order is the same revision.
+            // Test: `order_of_volumes_and_ports_starts_no_rollout`.
+            if name == "volumes" {
+                let names = items(stored).map(|it| key_of(it, key));
+                let positions: BTreeMap<&str, usize> = names.zip(0..).collect();
+                list.sort_by_cached_key(|it| {
+                    positions
+                        .get(key_of(it, key))
+                        .copied()
+                        .unwrap_or(usize::MAX)
+                });
+            }
             let stored = by_key(stored, key);
             for item in list {
                 if let Some(found) = stored.get(key_of(item, key)).copied() {

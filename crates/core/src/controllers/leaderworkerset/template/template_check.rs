@@ -14,16 +14,31 @@ use crate::controllers::leaderworkerset::ownership::claims::with_stored_template
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::stored_revisions::{by_key, placement_of, restore};
 use crate::model::state::compute_domain::is_per_group;
-use crate::model::{Deployment, Lws};
+use crate::model::{Deployment, Kind, Lws};
 use crate::plan::Plan;
 use crate::status::template_check::{self, Rejection};
 
-/// Returns whether the template needs a server-side dry run, because applying it would replace
-/// groups.
+/// Returns whether the template needs a server-side dry run.
 pub(crate) fn is_needed(context: &LwsContext<'_>) -> bool {
     if template_check::is_skipped(&context.lws.meta) || context.kept_stop.is_some() {
         return false;
     }
+    replaces_groups(context) || has_unchecked_workers(context)
+}
+
+/// Returns whether a new set could get leaders although its worker StatefulSet is invalid. If the
+/// leader StatefulSet has the same template, its creation fails first.
+fn has_unchecked_workers(context: &LwsContext<'_>) -> bool {
+    let spec = &context.lws.spec;
+    matches!(context.workload, WorkloadOwnership::Missing)
+        && context.snapshot.leaders.is_empty()
+        && spec.size() > 1
+        && (spec.leader_worker_template.leader_template.is_some()
+            || spec.group_identity() == GroupIdentity::Hash)
+}
+
+/// Returns whether applying the template would replace groups.
+fn replaces_groups(context: &LwsContext<'_>) -> bool {
     if context.revision.template_changed {
         return true;
     }
@@ -58,12 +73,16 @@ pub(crate) fn dry_run(context: &LwsContext<'_>, plan: &mut Plan) {
     let effective = with_stored_templates(context.snapshot);
     let previous = with_previous_template(context.snapshot);
     let running = previous.as_ref().map(|it| &it.lws.spec);
-    plan.steps.extend(template_check::steps(
-        context.lws,
-        &effective,
-        &context.revision.key,
-        running,
-    ));
+    let mut steps = template_check::steps(context.lws, &effective, &context.revision.key, running);
+    // A new set has no group to protect. Do not check its pods, because the ServiceAccount or the
+    // quota that they need may be created together with the set.
+    if !replaces_groups(context) {
+        steps.retain(|step| {
+            step.intent.target().kind == Kind::StatefulSet
+                && template_check::is_of_workers(context.lws, step)
+        });
+    }
+    plan.steps.extend(steps);
 }
 
 /// Returns the snapshot with the spec reverted to the revision of the leader workload.

@@ -126,11 +126,16 @@ fn invalid_percentage_blocks_all_writes() {
 #[test]
 fn terminating_lws_leaves_its_pods_to_the_garbage_collector() {
     // With another finalizer, the LWS outlives the one that shows how it was deleted.
-    for finalizer in ["orphan", "foregroundDeletion", "example.com/other"] {
+    for (finalizer, policy, stops_groups) in [
+        ("orphan", "Parallel", false),
+        ("foregroundDeletion", "Parallel", false),
+        ("example.com/other", "Sequential", false),
+        ("example.com/other", "Parallel", true),
+    ] {
         for identity in ["Ordinal", "Hash"] {
             let lws = demo_with(json!({
                 "metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z", "finalizers": [finalizer]},
-                "spec": {"podTerminationPolicy": "Parallel", "groupIdentity": identity},
+                "spec": {"podTerminationPolicy": policy, "groupIdentity": identity},
             }));
             let mut snapshot = running(lws, Replicas(2).partition(0), "NN");
             let labels = cached_map(json!({label::NAME: "demo", label::ROLE: "worker"}));
@@ -139,7 +144,8 @@ fn terminating_lws_leaves_its_pods_to_the_garbage_collector() {
             }
             let result = reconcile(&snapshot);
             let writes = [result.writes(), result.status_writes()].concat();
-            assert!(writes.is_empty(), "{finalizer} {identity}: {writes:?}");
+            let expected = usize::from(stops_groups && identity == "Ordinal");
+            assert_eq!(writes.len(), expected, "{finalizer} {identity}: {writes:?}");
         }
     }
 }

@@ -15,7 +15,7 @@ use crate::plan::{Intent, Reason, Step};
 use crate::resources;
 use crate::resources::leader_sts::LeaderSts;
 use crate::resources::leader_template::LeaderTemplate;
-use crate::resources::revision::{canonical, revision_data, revision_hash};
+use crate::resources::revision::{hash_of, revision_data};
 use crate::testing::{
     Builder, StepExt, at, decode, default_lws, format_step_with_reason, leader, parse_groups,
     worker_sts,
@@ -33,7 +33,7 @@ impl Replicas {
 
 /// Returns the revision key of the spec: the value of the `template-revision-hash` label.
 pub(crate) fn key_of(lws: &Lws) -> String {
-    revision_hash(&canonical(&data_of(lws)))
+    hash_of(&data_of(lws))
 }
 
 fn data_of(lws: &Lws) -> Value {

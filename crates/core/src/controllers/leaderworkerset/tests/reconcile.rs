@@ -158,13 +158,16 @@ fn failure_skips_dependent_writes_but_not_the_status() {
     let object =
         || demo_with(json!({"metadata": {"generation": 4}, "status": {"observedGeneration": 3}}));
 
-    let leader_sts = reconcile_with(&without_children(object()), rejecting("StatefulSet"));
+    let leader_sts = reconcile_with(&without_children(object()), |request| {
+        let is_dry_run = matches!(request, Request::DryRun { .. });
+        rejecting("StatefulSet")(request).filter(|_| !is_dry_run)
+    });
     assert_eq!(
         leader_sts.events()[1],
         "Warning FailedCreate Failed to create leader statefulset demo: denied"
     );
     assert!(
-        leader_sts.outcome.results[2].response().is_some(),
+        leader_sts.outcome.results[3].response().is_some(),
         "the Service is still created"
     );
     assert_eq!(generation(&leader_sts), 3);

@@ -244,3 +244,20 @@ fn failures_and_status_writes_postpone_cleanup() {
         ["patch LeaderWorkerSet status_differs"]
     );
 }
+
+#[test]
+fn order_of_volumes_and_ports_starts_no_rollout() {
+    let with_order = |order: [u16; 2]| {
+        let volumes = order.map(|it| json!({"name": format!("v{it}"), "emptyDir": {}}));
+        let ports = order.map(|it| json!({"containerPort": it, "protocol": "TCP"}));
+        let containers = json!([{"name": "c", "image": "nginx:1.27", "ports": ports}]);
+        let pod = json!({"spec": {"containers": containers, "volumes": volumes}});
+        demo_with(json!({"spec": {"leaderWorkerTemplate": {"leaderTemplate": pod}}}))
+    };
+    let mut snapshot = two_ready_groups(with_order([1, 2]));
+    let before = reconcile(&snapshot).body("StatefulSet");
+    snapshot.lws = Arc::new(with_order([2, 1]));
+    let result = reconcile(&snapshot);
+    assert!(result.writes_to("ControllerRevision").is_empty());
+    assert_eq!(result.body("StatefulSet"), before);
+}

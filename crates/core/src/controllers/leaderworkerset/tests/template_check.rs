@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::fixture::{
     Reconciled, Replicas, change_leader_sts, key_of, reconcile, reconcile_at, reconcile_with,
-    running, store_status, two_ready_groups,
+    running, store_status, two_ready_groups, without_children,
 };
 use crate::controllers::leaderworkerset::{CreateFailure, LwsSnapshot};
 use crate::model::Kind;
@@ -301,5 +301,36 @@ fn stalled_condition_alone_keeps_the_previous_revision() {
         assert!(!upgraded.outcome.written.is_empty(), "{message}");
         assert!(record(&mut snapshot, &upgraded), "{message}");
         assert_eq!(runs_dry_run(&reconcile(&snapshot)), is_retried, "{message}");
+    }
+}
+
+#[test]
+fn invalid_template_is_reported_until_it_is_corrected() {
+    let new_set = without_children(default_lws());
+    for (mut snapshot, case) in [(new_set, "new set"), (edited(), "update")] {
+        let result = denied(&snapshot, ErrorKind::Rejected, INVALID);
+        let mut written = result.outcome.written.iter();
+        assert!(
+            !written.any(|it| it.target.kind == Kind::StatefulSet),
+            "{case}"
+        );
+        let mut events = result
+            .status_plan
+            .steps
+            .iter()
+            .flat_map(|step| &step.on_success);
+        assert!(events.any(|it| it.reason.starts_with("Failed")), "{case}");
+        let is_reported = |result: &Reconciled, kind: &str| {
+            let mut conditions = result.conditions().into_iter();
+            conditions.any(|it| {
+                it.type_ == kind && it.status == "False" && it.reason == "InvalidTemplate"
+            })
+        };
+        assert!(is_reported(&result, "Available") && is_reported(&result, "Progressing"));
+        store_status(&mut snapshot, &result);
+        let repeated = denied(&snapshot, ErrorKind::Rejected, INVALID);
+        assert!(repeated.status_writes().is_empty(), "{case}");
+        edit(&mut snapshot, 2, 3);
+        assert!(!is_reported(&reconcile(&snapshot), "Progressing"), "{case}");
     }
 }

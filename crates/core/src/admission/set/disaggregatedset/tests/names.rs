@@ -86,3 +86,27 @@ fn limits_the_length_of_generated_names() {
         }
     }
 }
+
+#[test]
+fn warns_if_the_names_of_an_external_role_leave_few_digits_for_its_groups() {
+    // The role `decode` has 6 characters.
+    for (length, mode, warns) in [
+        (25, "External", false),
+        (26, "External", true),
+        (26, "Static", false),
+    ] {
+        let metadata = json!({"metadata": {"name": "a".repeat(length)}});
+        let spec = json!({"replicas": 1, "leaderWorkerTemplate": {"size": 2}});
+        let errors = error_list(&ds_with(
+            metadata,
+            json!({"scaling": {"mode": mode}, "spec": spec}),
+        ));
+        assert!(errors.is_empty(), "{errors}");
+        let mut warnings = errors.warnings().iter();
+        assert_eq!(
+            warnings.any(|it| it.contains("its names allow at most")),
+            warns,
+            "{length} {mode}"
+        );
+    }
+}

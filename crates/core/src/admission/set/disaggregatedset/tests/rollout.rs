@@ -81,7 +81,7 @@ fn validates_rollout_limits() {
     for (replicas, with_surge, with_unavailable, expected) in [
         (2, json!(0), json!(0), vec![&unavailable]),
         (2, json!("0%"), json!("0%"), vec![&unavailable]),
-        (2, json!(0), json!("25%"), vec![&unavailable]),
+        (2, json!(0), json!("25%"), vec![]),
         (4, json!(0), json!("25%"), vec![]),
         (0, json!(0), json!(0), vec![]),
         (0, json!(0), json!("abc"), vec![&unavailable]),

@@ -28,7 +28,18 @@ fn invalid_stored_object_stays_editable() {
         "spec": {"leaderWorkerTemplate": {"size": 0}, "rolloutStrategy": {"type": "OnDelete"}},
         "metadata": {"labels": {"a": "b"}},
     }));
-    assert_eq!(update(&broken, &metadata).len(), 2, "the role changed");
+    assert_eq!(
+        update(&broken, &metadata).len(),
+        1,
+        "only the role's metadata changed"
+    );
+    let mut with_scaler = broken.clone();
+    with_scaler["spec"]["roles"][0]["scaling"] = json!({"mode": "External"});
+    assert_eq!(
+        update(&broken, &with_scaler).len(),
+        2,
+        "the role's scaling changed"
+    );
     let mut external = rollout(0, json!(0), json!("abc"));
     external["scaling"] = json!({"mode": "External"});
     let stored = role(external);

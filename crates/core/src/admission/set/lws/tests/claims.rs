@@ -85,3 +85,16 @@ fn denies_a_claim_template_without_required_fields_unless_it_is_stored() {
     assert_eq!(update(&stored, &scaled), [""; 0]);
     assert_eq!(update(&stored, &with_storage("1Gi")), [""; 0]);
 }
+
+#[test]
+fn accepts_changes_to_the_other_fields_of_a_claim_template() {
+    for patch in [
+        json!({"metadata": {"labels": {"chart": "2"}}}),
+        json!({"metadata": {"annotations": {"a": "b"}}}),
+        json!({"spec": {"selector": {"matchLabels": {"a": "b"}}}}),
+        json!({"spec": {"volumeMode": "Filesystem"}}),
+    ] {
+        let errors = update(&with_storage("1Gi"), &with_claim(patch.clone()));
+        assert!(errors.is_empty(), "{patch}: {errors:?}");
+    }
+}

@@ -122,3 +122,18 @@ fn paused_annotation_must_be_true_or_false() {
     assert_eq!(update(&paused("true"), &paused("")), invalid);
     assert!(update(&paused("yes"), &paused("yes")).is_empty());
 }
+
+#[test]
+fn warns_of_the_deprecated_placement_annotations() {
+    let key = "leaderworkerset.sigs.k8s.io/exclusive-topology";
+    for (annotations, count) in [
+        (json!({}), 0),
+        (json!({key: ""}), 1),
+        (json!({key: "rack"}), 1),
+    ] {
+        let set = json!({"metadata": {"annotations": annotations}});
+        let mut errors = crate::model::ErrorList::default();
+        super::super::warn_of_deprecated_annotations(&set, &mut errors);
+        assert_eq!(errors.warnings().len(), count, "{annotations}");
+    }
+}

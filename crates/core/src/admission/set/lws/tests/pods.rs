@@ -46,7 +46,7 @@ fn placement_keys_must_be_valid_and_consistent() {
     }
     assert_eq!(
         create(&spec(json!({"placementPolicy": subgroup("host")}))),
-        ["spec.placementPolicy.subGroup.type: Invalid value"]
+        ["spec.placementPolicy.subGroup: Invalid value"]
     );
 }
 

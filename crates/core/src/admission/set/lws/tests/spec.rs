@@ -65,7 +65,7 @@ fn validates_the_rollout_limits() {
         (json!("0%"), json!("0%"), vec![UNAVAILABLE]),
         (json!(0), json!(1), vec![]),
         (json!(0), json!("10%"), vec![]),
-        (json!("25%"), json!(0), vec![UNAVAILABLE]),
+        (json!("25%"), json!(0), vec![]),
         (json!("100%"), json!(0), vec![]),
         (json!("101%"), json!(0), vec![UNAVAILABLE]),
         (json!(10), json!(0), vec![]),

@@ -174,17 +174,8 @@ fn limits_that_round_down_to_zero_do_not_block_later_updates() {
         object["spec"]["replicas"] = replicas.into();
         object
     };
-    let unavailable =
-        "spec.rolloutStrategy.rollingUpdateConfiguration.maxUnavailable: Invalid value";
     assert!(update(&percent(2), &with_image(percent(2), "other")).is_empty());
-    assert_eq!(update(&percent(4), &percent(2)), [unavailable]);
-    assert_eq!(
-        update(
-            &rollout(json!({"maxUnavailable": 1, "maxSurge": 0})),
-            &percent(2)
-        ),
-        [unavailable]
-    );
+    assert!(update(&percent(4), &percent(2)).is_empty());
 }
 
 #[test]

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use jiff::Timestamp;
 use serde_json::json;
 
 use super::*;
@@ -16,6 +15,8 @@ use super::*;
 ///   them is.
 /// - `ready` has new groups that serve, next to the old ones.
 /// - `updated` serves with the target alone, and `failed` has lost a group of it.
+/// - `added` has only the target, which has never served.
+/// - `prepared` is like `old`, but has children of the target with 0 replicas.
 fn slices(states: &str) -> Vec<Slice> {
     let slice = |state: &str| {
         let (serving, broken) = (ready([1, 1]), replicas([1, 1]).ready([0, 1]));
@@ -23,7 +24,8 @@ fn slices(states: &str) -> Vec<Slice> {
         let mut slice = match state {
             "empty" | "old" => model.old(serving),
             "down" => model.old(broken),
-            "trial" | "failed" => model.old(ready([0, 0])).target(broken),
+            "prepared" => model.old(serving).target(ready([0, 0])),
+            "trial" | "failed" | "added" => model.old(ready([0, 0])).target(broken),
             "loading" => model
                 .old(ready([0, 0]))
                 .target(broken)
@@ -37,8 +39,11 @@ fn slices(states: &str) -> Vec<Slice> {
             _ => panic!("unknown state {state}"),
         }
         .with_children();
-        if matches!(state, "empty" | "updated" | "failed") {
+        if matches!(state, "empty" | "updated" | "failed" | "added") {
             slice.children.retain(|child| &*child.revision == "2");
+            for child in &mut slice.children {
+                child.was_ever_available = state != "added";
+            }
         }
         slice
     };
@@ -61,7 +66,10 @@ fn slices_wait_while_the_maximum_number_is_updating() {
         ("ready old old", 1, vec![1, 2]),
         ("updated old old", 1, vec![2]),
         ("failed old old", 1, vec![1, 2]),
-        ("old old empty", 1, vec![0, 1]),
+        ("old old empty", 1, vec![1]),
+        ("old old added", 1, vec![1]),
+        ("down down down", 1, vec![1, 2]),
+        ("old down down", 1, vec![1, 2]),
         ("trial trial old", 1, vec![2]),
     ] {
         let concurrency = SliceConcurrency::decide(&slices(states), at_most(limit));
@@ -86,45 +94,15 @@ fn capacity_is_split_if_several_slices_hold_a_part_and_lack_the_rest() {
 }
 
 #[test]
-fn slice_that_is_down_ignores_the_limit_unless_the_target_serves_nowhere_yet() {
+fn slice_whose_new_children_are_empty_has_not_started() {
     for (states, waiting) in [
-        ("down down down", vec![]),
-        ("old down down", vec![0]),
-        ("ready old down", vec![1]),
-        ("trial old down", vec![2, 1]),
+        ("trial prepared prepared", vec![1, 2]),
+        ("prepared prepared prepared", vec![1, 2]),
+        ("updated prepared prepared", vec![2]),
     ] {
         let concurrency = SliceConcurrency::decide(&slices(states), at_most(1));
         assert_eq!(concurrency.queue, waiting, "{states}");
     }
-}
-
-#[test]
-fn rollback_waits_only_if_it_would_stop_the_last_slice_that_serves() {
-    for (states, max_unavailable, waiting) in [
-        ("old old updated", 1, vec![]),
-        ("down down trial", 1, vec![]),
-        ("old old trial", 0, vec![]),
-        ("old old trial", 1, vec![1]),
-        ("trial old trial", 1, vec![1]),
-    ] {
-        let mut slices = slices(states);
-        slices[2].child("2-a").created = Some(Timestamp::UNIX_EPOCH);
-        for role in slices.iter_mut().flat_map(|slice| &mut slice.roles) {
-            role.units[0].limits.max_unavailable = max_unavailable;
-        }
-        let concurrency = SliceConcurrency::decide(&slices, at_most(1));
-        assert_eq!(concurrency.queue, waiting, "{states}");
-    }
-}
-
-#[test]
-fn return_to_an_earlier_bad_revision_is_no_rollback_for_slices_that_never_left_the_good_one() {
-    let mut slices = slices("trial old old");
-    let mut later = slices[0].child("2-a").clone();
-    (later.name, later.revision) = ("3-a".into(), "3".into());
-    later.created = Some(Timestamp::MAX);
-    slices[0].children.push(later);
-    assert_eq!(SliceConcurrency::decide(&slices, at_most(1)).queue, [1, 2]);
 }
 
 #[test]
@@ -180,7 +158,7 @@ fn limit_rounds_down_but_is_at_least_one() {
         (json!("1%"), Some(1)),
         (json!("many"), Some(1)),
     ] {
-        let spec = json!({"slices": 5, "maxConcurrentSliceUpdates": value});
+        let spec = json!({"slices": 5, "rolloutStrategy": {"maxConcurrentSlices": value}});
         let pacing = SlicePacing::from_spec(&serde_json::from_value(spec).unwrap());
         assert_eq!(pacing.max_updating, expected, "{value}");
     }

@@ -367,3 +367,14 @@ fn retired_revision_with_deletable_claims_remains_until_completion() {
     expected.sort_by_key(|action| matches!(action, SliceAction::Delete { .. }));
     assert_eq!(actions(with_claims.converge()), expected);
 }
+
+#[test]
+fn rollout_completes_only_once_the_groups_that_remain_are_ready() {
+    for (first_unready_index, completes) in [(0, false), (3, false), (4, true)] {
+        let model = SliceModel::desired([4]).old(ready([0]));
+        let mut slice = model.target(replicas([6]).ready([4])).with_children();
+        slice.child("2-a").first_unready_index = Some(first_unready_index);
+        let is_complete = plan(&slice).verdict == SliceVerdict::Complete;
+        assert_eq!(is_complete, completes, "{first_unready_index}");
+    }
+}

@@ -28,6 +28,7 @@ pub(crate) fn next_step(
     let rollout = Rollout {
         limits,
         groups,
+        exhausted: 0,
         floor: limits.floor(Some(baseline)),
         replicas: current
             .replicas
@@ -70,6 +71,7 @@ pub(crate) fn with_replacements(
     let rollout = Rollout {
         limits,
         groups,
+        exhausted: 0,
         floor: limits.floor(step.baseline),
         replicas: current.replicas,
     };

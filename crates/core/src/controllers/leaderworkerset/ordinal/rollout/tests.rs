@@ -506,7 +506,9 @@ fn added_groups_do_not_count_against_max_unavailable() {
         (config(8, 1, 0), 4, 3, "OOOO----", vec![3]),
         (config(8, 1, 0), 4, 3, "OOOOnNnn", vec![3, 2]),
         (Config::percent(8, "25%", "0%"), 4, 3, "OOOOnnnn", vec![3]),
-        (Config::percent(4, "25%", "0%"), 2, 1, "OOnn", vec![1]),
+        (Config::percent(4, "25%", "0%"), 2, 2, "OOnn", vec![]),
+        (Config::percent(4, "25%", "0%"), 2, 2, "OOnN", vec![1]),
+        (Config::percent(3, "25%", "0%"), 2, 1, "OOn", vec![1]),
         (config(8, 0, 1), 4, 4, "OOOOnnnnn", vec![]),
         (config(8, 0, 1), 4, 4, "OOOOnnnnN", vec![3]),
     ] {
@@ -682,4 +684,21 @@ fn scale_down_outside_a_rollout_leaves_no_unready_surge_group() {
 #[test]
 fn scale_up_adds_desired_groups_before_surge_groups() {
     config(4, 1, 2).scaled((2, 2), "OO", 2, (4, 2));
+}
+
+#[test]
+fn exhausted_group_keeps_no_higher_index_once_no_old_group_is_left() {
+    for (groups, is_exhausted, replicas) in [("nNN", true, 2), ("nNN", false, 3), ("nON", true, 3)]
+    {
+        let mut states = states(groups);
+        states.get_mut(&0).unwrap().is_exhausted = is_exhausted;
+        let current = StsState {
+            replicas: 3,
+            desired_replicas: 2,
+            baseline: Some(2),
+            ..StsState::default()
+        };
+        let next = next_step(config(2, 0, 1).limits(), Some(current), false, &states);
+        assert_eq!(next.replicas, replicas, "{groups} {is_exhausted}");
+    }
 }

@@ -24,6 +24,7 @@ fn groups(codes: &str, exhausted: &[u32]) -> Vec<OrdinalGroup> {
             is_complete: true,
             has_updated_leader: group.is_updated,
             is_recreating: false,
+            is_terminating: false,
             is_ready: group.is_ready,
             is_available: group.is_ready,
             is_updated: group.is_updated,
@@ -176,7 +177,7 @@ fn status_is_stable_in_steady_state() {
 }
 
 #[test]
-fn groups_without_a_worker_stateful_set_count_only_as_exhausted() {
+fn group_without_a_worker_stateful_set_is_in_the_rollout_but_not_ready() {
     let mut list = groups("NN", &[1]);
     list[1].is_complete = false;
     let counts = GroupCounts::new(&list, limits_for(2));
@@ -189,8 +190,8 @@ fn groups_without_a_worker_stateful_set_count_only_as_exhausted() {
             available: 1,
             updated: 1,
             serving: 1,
-            to_update: 1,
-            to_update_updated: 1,
+            to_update: 2,
+            to_update_updated: 2,
             to_update_done: 1
         }
     );
@@ -287,4 +288,11 @@ fn update_is_not_done_while_a_partition_is_set_even_without_groups() {
         .is_update_done
     };
     assert_eq!([0, 1].map(is_done), [true, false]);
+}
+
+#[test]
+fn terminating_group_is_not_ready() {
+    let mut list = groups("NN", &[]);
+    list[1].is_terminating = true;
+    assert_eq!(GroupCounts::new(&list, limits_for(2)).ready, 1);
 }
