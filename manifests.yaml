@@ -8996,8 +8996,7 @@ spec:
                           type: object
                         placementPolicy:
                           description: Gives each group or subgroup its own topology
-                            domain, such as a rack (alpha, newer than upstream v1.0.0).
-                            A change starts a rollout.
+                            domain, such as a rack (alpha). A change starts a rollout.
                           properties:
                             subGroup:
                               description: Gives each subgroup its own topology domain.
@@ -18732,8 +18731,7 @@ spec:
                 type: object
               placementPolicy:
                 description: Gives each group or subgroup its own topology domain,
-                  such as a rack (alpha, newer than upstream v1.0.0). A change starts
-                  a rollout.
+                  such as a rack (alpha). A change starts a rollout.
                 properties:
                   subGroup:
                     description: Gives each subgroup its own topology domain. Requires

@@ -8718,8 +8718,8 @@ spec:
                 type: object
               placementPolicy:
                 description: >-
-                  Gives each group or subgroup its own topology domain, such as a rack (alpha,
-                  newer than upstream v1.0.0). A change starts a rollout.
+                  Gives each group or subgroup its own topology domain, such as a rack (alpha). A
+                  change starts a rollout.
                 properties:
                   subGroup:
                     description: >-

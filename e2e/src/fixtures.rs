@@ -6,6 +6,7 @@ pub mod documents;
 pub mod drains;
 pub mod ds_rollout;
 pub mod examples;
+pub mod guides;
 pub mod lease;
 pub mod lws_rollout;
 pub mod monitoring;

@@ -100,6 +100,8 @@ enum Part {
     CertManager,
     /// The alerts, and the dashboard on a real scrape, evaluated by promtool.
     Monitoring,
+    /// Switching both ways, and the same random sets under both controllers. Needs $LWS_UPSTREAM.
+    Upstream,
     /// The cluster simulator with all seeds and injected bugs, and its comparison with a real
     /// control plane.
     Simulation,
@@ -236,8 +238,10 @@ mod tests {
     }
 
     #[test]
-    fn workflows_run_every_part_that_needs_no_root() {
-        let need_root = [Suite::Containers.parts(), Suite::Engines.parts()].concat();
+    fn workflows_run_every_part_that_needs_neither_root_nor_upstream() {
+        let by_hand = [Suite::Containers, Suite::Engines, Suite::Upstream]
+            .map(Suite::parts)
+            .concat();
         let workflows = [
             ".github/workflows/ci.yaml",
             ".github/workflows/nightly.yaml",
@@ -253,7 +257,7 @@ mod tests {
         for part in Part::value_variants() {
             let name = part.name();
             let is_listed = listed.contains(&name.as_str());
-            assert_eq!(is_listed, !need_root.contains(part), "{name}");
+            assert_eq!(is_listed, !by_hand.contains(part), "{name}");
         }
     }
 

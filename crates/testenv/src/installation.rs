@@ -27,7 +27,8 @@ const NAMESPACE: &str = "lws-system";
 const LABEL: &str = "lws-testenv";
 const WEBHOOK_KINDS: &str = "mutatingwebhookconfigurations,validatingwebhookconfigurations";
 /// The other cluster-scoped kinds. Namespaced objects are deleted with the namespace.
-const CLUSTER_KINDS: &str = "crd,namespaces,clusterroles,clusterrolebindings";
+const CLUSTER_KINDS: &str = "crd,namespaces,clusterroles,clusterrolebindings,\
+    validatingadmissionpolicies,validatingadmissionpolicybindings";
 const RBAC_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The source of the manager's serving certificate.
@@ -68,8 +69,9 @@ pub struct Installation {
 }
 
 impl Installation {
-    /// Installs the CRDs, the webhook configurations and, in a local cluster, RBAC. Admission
-    /// fails until a manager is running. Reinstalling keeps the port and the certificates.
+    /// Installs the CRDs, the webhook configurations and, in a local cluster, RBAC and metadata
+    /// protection. Admission fails until a manager is running. Reinstalling keeps the port and the
+    /// certificates.
     ///
     /// Fails without changing anything if lws is already installed by other means.
     pub fn install(target: &Target, options: &InstallationOptions) -> Result<Self> {
@@ -81,8 +83,13 @@ impl Installation {
         for object in target.render(&workspace_root().join(source))? {
             match field(&object, "/kind") {
                 "Namespace" | "CustomResourceDefinition" => objects.push(object),
-                "ServiceAccount" | "Role" | "RoleBinding" | "ClusterRole"
+                "ServiceAccount"
+                | "Role"
+                | "RoleBinding"
+                | "ClusterRole"
                 | "ClusterRoleBinding"
+                | "ValidatingAdmissionPolicy"
+                | "ValidatingAdmissionPolicyBinding"
                     if target.is_local() =>
                 {
                     objects.push(object)
@@ -116,6 +123,21 @@ impl Installation {
             wait_for_rbac(target)?;
         }
         Ok(installation)
+    }
+
+    /// Returns a handle for an installation that the caller makes itself, for example with Helm.
+    /// The caller must also route the webhook Service to [`Installation::webhook_port`].
+    pub fn unmanaged(target: &Target) -> Result<Self> {
+        let options = InstallationOptions {
+            certificates: Certificates::Secret,
+            ..InstallationOptions::default()
+        };
+        Ok(Self {
+            target: target.clone(),
+            port: prepare_endpoint(target, &options.webhook_host)?,
+            options,
+            webhook_configurations: Vec::new(),
+        })
     }
 
     /// Creates the webhook configurations, or reverts changes to them.

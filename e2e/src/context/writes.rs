@@ -38,7 +38,10 @@ impl TestContext {
         let (group, version) = version.rsplit_once('/').unwrap_or(("", version));
         let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, name));
         let watched = Kind::served(&self.env).find(|kind| kind.resource() == resource);
-        let api = Api::namespaced_with(self.client(), self.namespace(), &resource);
+        let namespace = object["metadata"]["namespace"]
+            .as_str()
+            .unwrap_or(self.namespace());
+        let api = Api::namespaced_with(self.client(), namespace, &resource);
         Ok((watched, api))
     }
 

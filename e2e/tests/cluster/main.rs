@@ -73,6 +73,7 @@ mod operations {
     mod fake_nodes;
     mod helm_wait;
     mod least_privilege;
+    mod metadata_protection;
     mod other_owners;
     mod overrides;
     mod plain_kubectl;
@@ -102,5 +103,7 @@ mod smoke {
     mod node_loss;
     mod steady_state;
     mod upgrade;
+    mod upgrade_slices;
     mod upstream_takeover;
+    mod upstream_v1_1;
 }

@@ -128,6 +128,7 @@ pub(super) fn steps(part: Part) -> Vec<Step> {
             &[Binary(Tool::CertManager)],
         ),
         Part::Monitoring => step("integrations", &["monitoring"], &[Binary(Tool::Promtool)]),
+        Part::Upstream => step("upstream", &["upstream"], &[Serial, Flag("--no-capture")]),
         Part::RealNode => step("containers", &["real_node"], &[RealNode, Newest]),
         Part::Image => step("containers", &["image"], &[ImageBuilder, Newest]),
         Part::Vllm => step("engines", &["vllm"], &[Engine]),

@@ -22,6 +22,8 @@ pub(super) enum Suite {
     Newest,
     /// lws together with other projects. Compiles or downloads their controllers.
     Integrations,
+    /// lws beside the running upstream. Needs a release that is already built, in $LWS_UPSTREAM.
+    Upstream,
     /// The release binary and the image on a real node. Needs root on Linux.
     Containers,
     /// Real vLLM under traffic. Needs root on Linux.
@@ -59,6 +61,7 @@ impl Suite {
                 Part::CertManager,
                 Part::Monitoring,
             ],
+            Self::Upstream => &[Part::Upstream],
             Self::Containers => &[Part::RealNode, Part::Image],
             Self::Engines => &[Part::Vllm, Part::PrefillDecode],
         }

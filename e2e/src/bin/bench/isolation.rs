@@ -155,7 +155,7 @@ fn with_node_affinity() -> Value {
     DsBuilder::new("pending", &ROLES)
         .metadata(json!({"namespace": TENANT}))
         // With this field, each reconcile compares the templates with the nodes.
-        .spec(json!({"maxConcurrentSliceUpdates": 1}))
+        .spec(json!({"rolloutStrategy": {"maxConcurrentSlices": 1}}))
         .pods(json!({"spec": {"affinity": {"nodeAffinity": affinity}}}))
         .into()
 }

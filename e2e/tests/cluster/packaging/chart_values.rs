@@ -55,7 +55,7 @@ logLevel=0 | /logLevel
 leaderElection.leaseDuration="60" | /leaderElection/leaseDuration
 service.port=443 | /service/port
 service.port=8443 | must have different ports
-metadataProtection.enabled=true | /metadataProtection/enabled
+metadataProtection.podControllerUsernames=3 | /metadataProtection/podControllerUsernames
 podLabels.control-plane="other" | podLabels must not change the label control-plane
 podLabels={"app.kubernetes.io/instance":""} | must not change the label app.kubernetes.io/instance
 commonLabels={"app.kubernetes.io/managed-by":"me"} | commonLabels must not change the label
@@ -107,7 +107,7 @@ podLabels={"control-plane":null},podAnnotations={"a":null},hostNetwork=null
 featureGates={"DisruptionPolicy":null},gangSchedulingManagement={"schedulerProvider":null}
 gangSchedulingManagement.schedulerProvider=""
 config={"leaderElection":null,"health":null,"webhook":null,"kind":null}
-crdUpgrade={"enabled":false,"image":{}},metadataProtection={"enabled":false}
+crdUpgrade={"enabled":false,"image":{}},metadataProtection=null
 "#;
 
 #[test]

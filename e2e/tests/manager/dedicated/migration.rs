@@ -4,33 +4,26 @@
 //! `e2e/testdata/upstream-chart` stands in for upstream's installation. The nodes are fake, so the
 //! test runs the manager itself, with the configuration and the permissions that the guide leaves.
 
-use std::fs;
-use std::path::Path;
-
-use anyhow::{Context, Result, ensure};
+use anyhow::Result;
 use lws_api::names::{REPLACEMENT_GATE, annotation};
 use lws_e2e::{Kind, LwsBuilder, TestContext, on_own_cluster_in};
-use lws_testenv::{Progress, Tool, Tools, workspace_root};
 use serde_json::{Value, json};
-use tokio::process::Command;
 
+use lws_e2e::fixtures::guides::{Shell, guide};
 use lws_e2e::fixtures::takeover::{
     NAMESPACE, RECORDED_LWS, preserved_state, restore, wait_for_takeover,
 };
-use lws_e2e::fixtures::tutorial::Tutorial;
 
 const CONFIG_MAP: &str = "configmap/lws-manager-config";
 const CONFIG_FILE: &str = "controller_manager_config.yaml";
 pub(super) const WEBHOOKS: &str = "mutatingwebhookconfigurations,validatingwebhookconfigurations";
-/// Provides the files that the guides use, and removes the permissions of the test environment.
+/// Provides the stand-in for upstream, and removes the permissions of the test environment.
 pub(super) const PREPARE: &str = r#"
-mkdir bin upstream
-ln -s "$KUBECTL" bin/kubectl
-ln -s "$HELM" bin/helm
-cp -R "$ROOT"/{charts,config,crds,examples} .
+mkdir upstream
 cp -R "$ROOT/e2e/testdata/upstream-chart" upstream/lws
 cp -R charts/lws/crds upstream/lws
 kubectl apply -f "$ROOT/e2e/testdata/volcano-podgroup.yaml"
+kubectl delete validatingadmissionpolicies,validatingadmissionpolicybindings -l lws-testenv
 kubectl delete clusterroles,clusterrolebindings,roles,rolebindings,serviceaccounts -A -l lws-testenv
 "#;
 
@@ -105,17 +98,17 @@ async fn failed_switch_from_an_old_chart_has_a_way_out() -> Result<()> {
 
 async fn switch_and_switch_back(cluster: &'static str, upstream: Upstream, lws: Lws) -> Result<()> {
     on_own_cluster_in(NAMESPACE, cluster, async |ctx| {
-        let scratch = tempfile::tempdir()?;
-        let (dir, target) = (scratch.path(), ctx.env().target());
+        let target = ctx.env().target();
+        let shell = &Shell::new(target).await?;
         restore(ctx, RECORDED_LWS).await?;
-        bash(ctx, dir, &format!("{PREPARE}{}", upstream.install)).await?;
+        shell.run(&format!("{PREPARE}{}", upstream.install)).await?;
         let edit = json!({"data": {CONFIG_FILE: serde_saphyr::to_string(&configuration())?}});
         target.kubectl(&["patch", CONFIG_MAP, "-nlws-system", "-p", &edit.to_string()])?;
         let before = preserved_state(ctx).pods;
         assert!(!before.is_empty());
 
-        switch(ctx, dir, upstream.method, lws).await?;
-        switch_back(ctx, dir, upstream.method).await?;
+        switch(ctx, shell, upstream.method, lws).await?;
+        switch_back(ctx, shell, upstream.method).await?;
         ctx.sync_watches().await?;
         let state = ctx.state();
         for (name, uid) in &before {
@@ -127,40 +120,35 @@ async fn switch_and_switch_back(cluster: &'static str, upstream: Upstream, lws: 
     .await
 }
 
-async fn switch(ctx: &TestContext, dir: &Path, method: &str, lws: Lws) -> Result<()> {
+async fn switch(ctx: &TestContext, shell: &Shell, method: &str, lws: Lws) -> Result<()> {
     let [steps, verify] = guide("migration.md", method)?;
     match lws {
         Lws::Runs => {
-            follow(ctx, dir, &steps).await?;
-            follow(ctx, dir, &verify).await?;
+            shell.follow(&steps).await?;
+            shell.follow(&verify).await?;
             check_installation(ctx, "REGISTRY/lws:TAG")?;
             run_manager(ctx).await
         }
         // Fake nodes pull any image, so a cordon keeps the pods of lws from starting instead.
         Lws::NeverStarts => {
-            bash(
-                ctx,
-                dir,
-                "kubectl get nodes -o name | xargs -L1 kubectl cordon",
-            )
-            .await?;
-            follow(ctx, dir, &steps).await?;
+            shell
+                .run("kubectl get nodes -o name | xargs -L1 kubectl cordon")
+                .await?;
+            shell.follow(&steps).await?;
             let status = "kubectl rollout status deploy/lws-controller-manager -n lws-system";
-            assert!(
-                bash(ctx, dir, &format!("{status} --timeout=5s"))
-                    .await
-                    .is_err()
-            );
+            assert!(shell.run(&format!("{status} --timeout=5s")).await.is_err());
             check_installation(ctx, "REGISTRY/lws:TAG")
         }
     }
 }
 
-async fn switch_back(ctx: &TestContext, dir: &Path, method: &str) -> Result<()> {
+async fn switch_back(ctx: &TestContext, shell: &Shell, method: &str) -> Result<()> {
     let target = ctx.env().target();
     let [steps, verify] = guide("switch-back.md", method)?;
-    bash(ctx, dir, &LEAVE_BEHIND.replace("GATE", REPLACEMENT_GATE)).await?;
-    follow(ctx, dir, &steps).await?;
+    shell
+        .run(&LEAVE_BEHIND.replace("GATE", REPLACEMENT_GATE))
+        .await?;
+    shell.follow(&steps).await?;
     check_installation(ctx, "example.com/upstream:v1")?;
     let secret = target.kubectl_json(&["get", "secret/lws-webhook-server-cert", "-nlws-system"])?;
     assert_eq!(secret["data"], Value::Null);
@@ -178,9 +166,9 @@ async fn switch_back(ctx: &TestContext, dir: &Path, method: &str) -> Result<()> 
     let prepare = "kubectl get nodes -o name | xargs -L1 kubectl uncordon
         kubectl create clusterrolebinding stand-in --clusterrole=cluster-admin \
         --serviceaccount=lws-system:lws-controller-manager";
-    bash(ctx, dir, prepare).await?;
+    shell.run(prepare).await?;
     start_manager(ctx).await?;
-    follow(ctx, dir, &verify).await?;
+    shell.follow(&verify).await?;
     ctx.wait_for_removal(Kind::Pod, "gated").await
 }
 
@@ -194,22 +182,6 @@ fn configuration() -> Value {
         "gangSchedulingManagement": {"schedulerProvider": "volcano"},
         "clientConnection": {"burst": 700},
     })
-}
-
-/// Returns the steps of a guide before its section "Verify", and the rest. Of its subsections
-/// "With …", only the one with the heading `method` applies.
-fn guide(page: &str, method: &str) -> Result<[Tutorial; 2]> {
-    let page = fs::read_to_string(workspace_root().join("docs/getting-started").join(page))?;
-    let (steps, verify) = page.split_once(". Verify\n").context("no section Verify")?;
-    let applicable: String = steps
-        .split("\n### ")
-        .filter(|section| section.starts_with(method) || !section.starts_with("With "))
-        .collect();
-    Ok([Tutorial::parse(&applicable)?, Tutorial::parse(verify)?])
-}
-
-async fn follow(ctx: &TestContext, dir: &Path, steps: &Tutorial) -> Result<()> {
-    steps.check(&bash(ctx, dir, &steps.script).await?)
 }
 
 fn check_installation(ctx: &TestContext, image: &str) -> Result<()> {
@@ -248,25 +220,4 @@ async fn run_manager(ctx: &TestContext) -> Result<()> {
     ctx.wait_for_steady_state().await?;
     ctx.env().terminate_manager()?;
     ctx.remove_webhooks().await
-}
-
-/// Runs a script in `dir` as the cluster's administrator, and returns its output.
-pub(super) async fn bash(ctx: &TestContext, dir: &Path, script: &str) -> Result<String> {
-    let target = ctx.env().target();
-    let path = format!("{}/bin:{}", dir.display(), std::env::var("PATH")?);
-    let output = Command::new("bash")
-        .args(["-euxo", "pipefail", "-c", script])
-        .current_dir(dir)
-        .env("PATH", path)
-        .env("ROOT", workspace_root())
-        .env("KUBECTL", target.kubectl_path())
-        .env("KUBECONFIG", target.kubeconfig())
-        .env("KUBECACHEDIR", dir.join("cache"))
-        .env("HELM", Tools::ensure_one(Tool::Helm, Progress::Lines)?)
-        .envs(["CACHE", "CONFIG", "DATA"].map(|kind| (format!("HELM_{kind}_HOME"), dir)))
-        .output()
-        .await?;
-    let stderr = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "{stderr}");
-    Ok(String::from_utf8(output.stdout)?)
 }

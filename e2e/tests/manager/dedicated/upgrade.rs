@@ -6,13 +6,14 @@
 use anyhow::{Context, Result};
 use lws_api::names::label;
 use lws_e2e::fixtures::documents::read;
+use lws_e2e::fixtures::guides::Shell;
 use lws_e2e::fixtures::readme::block;
 use lws_e2e::fixtures::takeover::{NAMESPACE, OLDEST_RELEASE, preserved_state, restore};
 use lws_e2e::fixtures::tutorial::blocks;
 use lws_e2e::{Kind, LwsBuilder, TestContext, on_own_cluster_in};
 use serde_json::{Value, json};
 
-use super::migration::{PREPARE, WEBHOOKS, bash};
+use super::migration::{PREPARE, WEBHOOKS};
 
 /// Copies the packaging to `old`, with the webhook configurations of the previous release.
 const PREPARE_OLD: &str = r#"
@@ -28,13 +29,13 @@ const APPLY: &str = "kubectl apply --server-side -k config/default";
 #[tokio::test]
 async fn helm_commands_of_the_readme_install_the_version_of_the_plugin() -> Result<()> {
     on_own_cluster_in(NAMESPACE, "readme-helm", async |ctx| {
-        let scratch = tempfile::tempdir()?;
+        let shell = Shell::new(ctx.env().target()).await?;
         // Remove the test environment's installation, because Helm does not take it over.
         ctx.env().terminate_manager()?;
         ctx.remove_webhooks().await?;
         // Fake nodes pull no image, so the shell function replaces Docker.
         let script = format!("{PREPARE}docker() {{ :; }}\n{}", block("TAG=")?);
-        bash(ctx, scratch.path(), &script).await?;
+        shell.run(&script).await?;
 
         let version = concat!("v", env!("CARGO_PKG_VERSION"));
         let output = ctx.plugin(&["version"]).await?;
@@ -98,17 +99,18 @@ async fn upgrade_twice(cluster: &'static str, install: &str, upgrade: &str) -> R
     let recorded = read(&format!("e2e/golden/lws-{OLDEST_RELEASE}.jsonl"));
     let prepare_old = PREPARE_OLD.replace("VERSION", OLDEST_RELEASE);
     on_own_cluster_in(NAMESPACE, cluster, async |ctx| {
-        let scratch = tempfile::tempdir()?;
-        let dir = scratch.path();
+        let shell = Shell::new(ctx.env().target()).await?;
         let mut local = ctx.env().target().kubectl_json(&["get", WEBHOOKS])?;
         restore(ctx, &recorded).await?;
         let before = preserved_state(ctx).pods;
         assert!(!before.is_empty());
 
-        bash(ctx, dir, &format!("{PREPARE}{prepare_old}{install}")).await?;
+        shell
+            .run(&format!("{PREPARE}{prepare_old}{install}"))
+            .await?;
         for _ in 0..2 {
             edit_webhooks(ctx, exclude_control_plane)?;
-            bash(ctx, dir, upgrade).await?;
+            shell.run(upgrade).await?;
         }
 
         // Outside the cluster, the webhooks have another address and certificate.

@@ -95,7 +95,7 @@ async fn bad_image_takes_one_of_three_slices_and_undo_restarts_no_other() -> Res
     on_shared_cluster(async |ctx| {
         let set = |decode| {
             DsBuilder::new("llm", &[("prefill", 1), ("decode", decode)])
-                .spec(json!({"slices": 3, "maxConcurrentSliceUpdates": 1}))
+                .spec(json!({"slices": 3, "rolloutStrategy": {"maxConcurrentSlices": 1}, "scalingPolicy": {"scaleUpDuringRollout": "Immediate"}}))
         };
         ctx.create_ds_and_wait(set(1)).await?;
         let original = waiting_pods(&ctx.state());
