@@ -8,6 +8,7 @@
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
+use lws_api::names::annotation;
 use lws_e2e::fixtures::readme::{
     GPUS, SIZE, apply_without_warning, block, in_pool, manifest, run_shown_set, with_image,
 };
@@ -141,6 +142,16 @@ async fn drain_starts_the_replacement_first() -> Result<()> {
         let is_shown = async {
             wait_for_state(ctx, "SurgeEviction").await?;
             ctx.wait_for_pods("llm", 2 * SIZE).await?;
+            // The plugin knows the surge group from the annotation, which can be written later.
+            ctx.wait_for("the surge group is recorded", |state| {
+                let leaders = state.get(Kind::Deployment, "llm");
+                let recorded = leaders
+                    .annotation(annotation::REPLACEMENTS)
+                    .unwrap_or_default();
+                let mut pods = state.pods_of("llm").filter(|pod| pod.is_leader());
+                pods.all(|leader| recorded.contains(leader.name()))
+            })
+            .await?;
             ctx.plugin(&["status", "llm"]).await
         };
         let (_, status) = futures::try_join!(ctx.drain_node_of(&worker), is_shown)?;

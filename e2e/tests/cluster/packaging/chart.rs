@@ -239,7 +239,7 @@ fn cert_manager_replaces_internal_certificates() {
 /// Each line has a Helm value, a path in the manager's pod spec, and the JSON expected there.
 const POD_SPEC_VALUES: &str = r#"
 imagePullSecrets=[{"name":"s"}] | imagePullSecrets | [{"name":"s"}]
-podSecurityContext={"runAsUser":7,"runAsNonRoot":null} | securityContext | {"runAsUser":7}
+podSecurityContext={"runAsUser":7,"runAsNonRoot":null,"seccompProfile":null} | securityContext | {"runAsUser":7}
 priorityClassName="high" | priorityClassName | "high"
 nodeSelector={"a":"b"} | nodeSelector | {"a":"b"}
 tolerations=[{"operator":"Exists"}] | tolerations | [{"operator":"Exists"}]

@@ -47,6 +47,21 @@ fn normalize(documents: &Documents) -> BTreeMap<(String, String), Value> {
     documents.0.iter().map(entry).collect()
 }
 
+/// Renames the objects of metadata protection, which upstream's chart and manifests name differently.
+fn with_names_of_manifests(chart: &Documents) -> Documents {
+    let rename = |document: &Value| {
+        let name = match document["kind"].as_str() {
+            Some("ClusterRole" | "ClusterRoleBinding") => "lws-metadata-writer",
+            _ => "lws-metadata-protection",
+        };
+        let text = document
+            .to_string()
+            .replace("lws-metadata-protection-lws-system", name);
+        serde_json::from_str(&text).expect("JSON")
+    };
+    Documents(chart.0.iter().map(rename).collect())
+}
+
 fn strip_defaults(mut document: Value) -> Value {
     if let Some(hooks) = document["webhooks"].as_array_mut() {
         for hook in hooks.iter_mut().filter_map(Value::as_object_mut) {
@@ -79,7 +94,7 @@ fn chart_kustomization_and_manifests_are_equivalent() {
     let file = normalize(&Documents::parse(&file));
     let kustomized = normalize(&kustomize(&workspace_root().join("config/default")));
     assert!(file == kustomized, "manifests.yaml is not config/default");
-    let mut chart = normalize(&chart());
+    let mut chart = normalize(&with_names_of_manifests(&chart()));
     // The chart has no Namespace, because Helm creates it with `--create-namespace`.
     let namespace = ("Namespace".to_owned(), "lws-system".to_owned());
     chart.insert(namespace.clone(), kustomized[&namespace].clone());

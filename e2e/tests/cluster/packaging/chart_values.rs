@@ -176,13 +176,16 @@ fn upgrade_can_reuse_the_values_of_the_last_release_and_of_upstream() {
         fs::write(chart.join("values.yaml"), read(file)).unwrap();
         try_template(&chart, "lws", arguments).unwrap_or_else(|message| panic!("{message}"))
     };
-    assert!(reuse("e2e/testdata/values-0.9.0.yaml", &[]).0 == default_chart().0);
+    // The only default that the templates do not repeat is the seccomp profile, which the values of
+    // 0.9.0 set on the container.
+    let no_profile = "--set=podSecurityContext.seccompProfile=null";
+    let on_container = "--set=securityContext.seccompProfile.type=RuntimeDefault";
+    let expected = template("lws", &[no_profile, on_container]);
+    assert!(reuse("e2e/testdata/values-0.9.0.yaml", &[]).0 == expected.0);
 
     let upstream = "e2e/testdata/upstream-chart/values.yaml";
     let prometheus = "--set=enablePrometheus=true";
     let reused = reuse(upstream, &[prometheus]);
-    // The only default that the templates do not repeat is the seccomp profile.
-    let no_profile = "--set=securityContext.seccompProfile=null";
     let passed = template("lws", &["--values", upstream, prometheus, no_profile]);
     assert!(reused.0 == passed.0);
 }

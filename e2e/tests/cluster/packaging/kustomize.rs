@@ -24,6 +24,10 @@ fn installs_the_expected_objects() {
         "ServiceAccount/lws-system/lws-controller-manager",
         "ClusterRole//lws-manager-role",
         "ClusterRole//lws-proxy-role",
+        "ClusterRole//lws-metadata-writer",
+        "ClusterRoleBinding//lws-metadata-writer",
+        "ValidatingAdmissionPolicy//lws-metadata-protection",
+        "ValidatingAdmissionPolicyBinding//lws-metadata-protection",
         "ClusterRole//lws-metrics-reader",
         "ClusterRoleBinding//lws-manager-rolebinding",
         "ClusterRoleBinding//lws-proxy-rolebinding",
@@ -89,7 +93,7 @@ fn deployment_has_the_expected_settings() {
     let spec = json!({
         "serviceAccountName": "lws-controller-manager",
         "terminationGracePeriodSeconds": 10,
-        "securityContext": {"runAsNonRoot": true},
+        "securityContext": {"runAsNonRoot": true, "seccompProfile": {"type": "RuntimeDefault"}},
         "volumes": [
             {"name": "manager-config", "configMap": {"name": "lws-manager-config"}},
             {"name": "cert", "secret": secret},
@@ -117,7 +121,6 @@ fn deployment_has_the_expected_settings() {
             "allowPrivilegeEscalation": false,
             "readOnlyRootFilesystem": true,
             "capabilities": {"drop": ["ALL"]},
-            "seccompProfile": {"type": "RuntimeDefault"},
         },
         "volumeMounts": [
             {"name": "manager-config", "mountPath": format!("/{config}"), "subPath": config},
@@ -508,7 +511,7 @@ fn namespace_can_be_changed() {
 
 #[test]
 fn components_add_their_permissions() {
-    let documents = render_edited(|text| uncomment(text, "# components:"));
+    let documents = render_edited(|text| uncomment(text, "# - ../components/volcano"));
     let volcano = "scheduling.volcano.sh | podgroups | create delete get list patch watch";
     let priorities = "scheduling.k8s.io | priorityclasses | list watch";
     let domains = "resource.nvidia.com | computedomains | create delete get list patch watch";
@@ -566,7 +569,7 @@ fn default_installation_uses_only_built_in_apis() {
 
 #[test]
 fn optional_components_add_a_priority_class_and_a_network_policy() {
-    let documents = render_edited(|text| uncomment(text, "# components:"));
+    let documents = render_edited(|text| uncomment(text, "# - ../components/volcano"));
     let pod = documents.pod();
     assert_eq!(pod["spec"]["priorityClassName"], "system-cluster-critical");
     let chart = chart_with(
@@ -615,7 +618,9 @@ fn namespace_selector(operator: &str, name: &str) -> Value {
 
 #[test]
 fn policy_covers_exactly_the_namespaces_that_the_webhooks_skip() {
-    let kustomized = render_edited(|text| text + "components: [../components/namespaces]\n");
+    let kustomized = render_edited(|text| {
+        text.replace("components:\n", "components:\n- ../components/namespaces\n")
+    });
     let chart = chart_with(r#"webhook.namespaces=["default"]"#);
     let [policy, from_chart] = [&kustomized, &chart].map(|documents| {
         for hook in documents.webhooks() {
@@ -627,7 +632,8 @@ fn policy_covers_exactly_the_namespaces_that_the_webhooks_skip() {
         let name = documents
             .0
             .iter()
-            .find_map(|binding| binding["spec"]["policyName"].as_str());
+            .filter_map(|binding| binding["spec"]["policyName"].as_str())
+            .find(|name| !name.contains("metadata-protection"));
         &documents.get("ValidatingAdmissionPolicy", name.unwrap())["spec"]
     });
     let others = namespace_selector("NotIn", "default");

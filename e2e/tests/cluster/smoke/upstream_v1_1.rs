@@ -136,7 +136,7 @@ async fn record_new_worker_uids(ctx: &TestContext) -> Result<()> {
         parts[1] = &digest;
         let patch =
             json!({"metadata": {"annotations": {annotation::WORKER_UIDS: parts.join(":")}}});
-        let (_, api) = ctx.api_for(leader.json())?;
+        let api = Kind::Pod.api(ctx.client(), leader.str_at("/metadata/namespace"));
         api.patch(leader.name(), &PatchParams::default(), &Patch::Merge(patch))
             .await?;
     }

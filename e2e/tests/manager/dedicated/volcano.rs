@@ -101,7 +101,7 @@ async fn manages_the_lifecycle_of_pod_groups() -> Result<()> {
         missing_crd_blocks_workers(ctx).await?;
         pod_group_has_expected_fields(ctx).await?;
         existing_pod_group_is_completed(ctx).await?;
-        let old = pod_groups_precede_leaders(ctx).await?;
+        let old = scheduled_groups_have_pod_groups(ctx).await?;
         hash_groups_have_pod_groups(ctx).await?;
         rollout_and_recreation_replace_pod_groups(ctx).await?;
         foreign_pod_group_is_reported(ctx).await?;
@@ -178,9 +178,9 @@ async fn existing_pod_group_is_completed(ctx: &TestContext) -> Result<()> {
     Ok(())
 }
 
-/// Checks that `spec.scheduling` creates PodGroups before the leaders, then rolls out an update.
+/// Checks that the leaders own the PodGroups with `spec.scheduling` too, then rolls out an update.
 /// Returns the PodGroups of the old revision.
-async fn pod_groups_precede_leaders(ctx: &TestContext) -> Result<BTreeMap<String, Value>> {
+async fn scheduled_groups_have_pod_groups(ctx: &TestContext) -> Result<BTreeMap<String, Value>> {
     let leader_policy = json!({"scheduling": {"replica": {"leader": {}}}});
     let denial = ctx.expect_create_denied(LwsBuilder::new("gang", 2, 2).spec(leader_policy));
     denial
@@ -192,9 +192,8 @@ async fn pod_groups_precede_leaders(ctx: &TestContext) -> Result<BTreeMap<String
     assert_eq!(old.len(), 2);
     for group in old.values() {
         let owner = &group["metadata"]["ownerReferences"][0];
-        assert_eq!(owner["kind"], "LeaderWorkerSet");
+        assert_eq!(owner["kind"], "Pod");
         assert_eq!(group["spec"]["minMember"], 2);
-        assert!(resource_version(group) < creation_version(ctx, "gang"));
     }
     assert!(ctx.state().lws("gang").is("WorkloadSchedulingCreated"));
     ctx.update_image("gang", "nginx:1.28").await?;

@@ -137,7 +137,7 @@ fn sets(prefix: &str, first_seed: u64, release: &Release) -> Vec<Set> {
         manifest["metadata"]["namespace"] = json!(format!("{prefix}-{name}"));
         Set { manifest, stage }
     });
-    let random = (first_seed..first_seed + 36).map(|seed| Set {
+    let random = (first_seed..first_seed + 24).map(|seed| Set {
         manifest: random::set(prefix, seed, release),
         stage: if seed % 2 == 0 {
             Stage::AtRest

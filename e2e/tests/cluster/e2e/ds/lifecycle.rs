@@ -60,7 +60,7 @@ async fn creates_a_labeled_child_for_each_role() -> Result<()> {
         let owner = child.controller().expect("a controller");
         assert_eq!(owner["kind"], "DisaggregatedSet");
         assert_eq!(owner["uid"], set.uid());
-        assert_eq!(owner.get("blockOwnerDeletion"), None);
+        assert_eq!(owner["blockOwnerDeletion"], true);
         let variables = state
             .pod("nginx-disagg-0-69150551-decode-1")
             .env_vars("nginx");

@@ -50,7 +50,7 @@ async fn validates_max_unavailable_and_max_surge() -> Result<()> {
     let table = [
         (2, json!(0), json!(0), both_zero),
         (2, json!("0%"), json!("0%"), both_zero),
-        (2, json!("10%"), json!(0), both_zero),
+        (2, json!("10%"), json!(0), None),
         (2, json!(0), json!("10%"), None),
         (0, json!(0), json!(0), None),
         (2, json!("150%"), json!(0), Some((MAX_UNAVAILABLE, "100%"))),

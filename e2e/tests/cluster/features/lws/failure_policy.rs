@@ -188,8 +188,11 @@ async fn policy_of_a_role_is_changed_without_a_rollout() -> Result<()> {
         ctx.create_ds_and_wait(ds(&json!({"crashGracePeriodSeconds": 2})))
             .await?;
         let table = ctx.kubectl(&["get", "dset", "--no-headers"]).await?;
-        let row: Vec<_> = table.split_whitespace().take(5).collect();
-        assert_eq!(row, ["llm", "3", "3", "3", "prefill=2/2,decode=1/1"]);
+        let row: Vec<_> = table.split_whitespace().take(6).collect();
+        assert_eq!(
+            row,
+            ["llm", "1", "1", "0", "True", "prefill=2/2,decode=1/1"]
+        );
 
         let before = ctx.state().ds_pod_uids("llm");
         let child = ctx.state().children_of_role("llm", "decode")[0]
