@@ -248,7 +248,7 @@ image.manager.repository="example.com/m" | containers/0/image | "example.com/m:v
 image.manager.tag="t1" | containers/0/image | "localhost/lws:t1"
 image.manager={"tag":"t1","digest":"sha256:ab"} | containers/0/image | "localhost/lws@sha256:ab"
 image.manager.pullPolicy="Always" | containers/0/imagePullPolicy | "Always"
-securityContext={"privileged":false,"allowPrivilegeEscalation":null,"capabilities":null,"readOnlyRootFilesystem":null,"seccompProfile":null} | containers/0/securityContext | {"privileged":false}
+securityContext={"privileged":false,"allowPrivilegeEscalation":null,"capabilities":null,"readOnlyRootFilesystem":null} | containers/0/securityContext | {"privileged":false}
 service.port=9444 | containers/0/ports/0/containerPort | 9444
 resources={"limits":{"memory":"2Gi"}} | containers/0/resources/limits | {"memory":"2Gi"}
 logLevel=5 | containers/0/args/1 | "--zap-log-level=5"

@@ -41,6 +41,10 @@ fn normalize(documents: &Documents) -> BTreeMap<(String, String), Value> {
                 kept["labels"][label.as_str()] = value.clone();
             }
         }
+        // Kustomize gives these cluster-scoped kinds a namespace, which the API server ignores.
+        if key.0.starts_with("ValidatingAdmissionPolicy") {
+            kept["namespace"] = Value::Null;
+        }
         document["metadata"] = kept;
         (key, strip_defaults(document))
     };

@@ -26,8 +26,9 @@ fn installs_the_expected_objects() {
         "ClusterRole//lws-proxy-role",
         "ClusterRole//lws-metadata-writer",
         "ClusterRoleBinding//lws-metadata-writer",
-        "ValidatingAdmissionPolicy//lws-metadata-protection",
-        "ValidatingAdmissionPolicyBinding//lws-metadata-protection",
+        // Kustomize gives these two a namespace, which the API server ignores.
+        "ValidatingAdmissionPolicy/lws-system/lws-metadata-protection",
+        "ValidatingAdmissionPolicyBinding/lws-system/lws-metadata-protection",
         "ClusterRole//lws-metrics-reader",
         "ClusterRoleBinding//lws-manager-rolebinding",
         "ClusterRoleBinding//lws-proxy-rolebinding",

@@ -139,10 +139,13 @@ pub(super) fn facts<'a>(
         None => None,
     };
     let is_failing = find_true(conditions, PODS_FAILING).is_some();
+    // An invalid template makes `Available` false even in a new set, which is no outage.
+    // Test: `invalid_template_is_reported_until_it_is_corrected`.
+    let is_new = !status.record.has_been_available() && !summary.is_degraded;
     SetFacts {
         is_scaled_to_zero: summary.desired == 0,
         is_serving: summary.ready > 0,
-        is_first_start: is_new_child(snapshot, status),
+        is_first_start: is_new || is_new_child(snapshot, status),
         is_rolling_out: summary.conditions.contains(&UPDATING) || awaits_last_group,
         awaits_returning_group: summary.relies_on_surge_group
             && (is_failing || summary.has_waiting_eviction),

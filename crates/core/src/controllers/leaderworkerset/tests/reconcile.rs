@@ -190,14 +190,7 @@ fn failure_skips_dependent_writes_but_not_the_status() {
     );
 
     let revision = reconcile_with(&without_children(object()), rejecting("ControllerRevision"));
-    assert!(
-        !revision.outcome.aborted
-            && revision
-                .outcome
-                .results
-                .iter()
-                .all(|result| result.response().is_none())
-    );
+    assert!(!revision.outcome.aborted && revision.outcome.written.is_empty());
 }
 
 fn termination_annotation(snapshot: &LwsSnapshot) -> Value {

@@ -67,8 +67,8 @@ fn conditions_follow_the_deployment_and_its_leaders() {
     let with_exhausted =
         |number: usize| [admitted_leaders(number), vec![exhausted("x", 0)]].concat();
     let with_old = |number: usize| [vec![old("a"), old("b")], admitted_leaders(number)].concat();
-    let available = "Available=True Degraded=False";
-    let starting = "Degraded=False Progressing=True";
+    let available = "Available=True Degraded=False UpdateInProgress=False";
+    let starting = "Degraded=False Progressing=True UpdateInProgress=False";
     let rolling = "Degraded=False Progressing=True UpdateInProgress=True";
     let only_degraded = "Available=False Degraded=True Progressing=False UpdateInProgress=False";
     let degraded = "Available=False Degraded=True Progressing=True UpdateInProgress=False";
