@@ -25,7 +25,7 @@ pub struct Declared {
 }
 
 /// The differences from every release.
-pub const DECLARED: [Declared; 12] = [
+pub const DECLARED: [Declared; 13] = [
     Declared {
         row: "Rules in the CRDs",
         covers: |it| match (denial(it.upstream), denial(it.lws)) {
@@ -99,6 +99,19 @@ pub const DECLARED: [Declared; 12] = [
                 && added
                     .iter()
                     .any(|name| it.field.path.starts_with(&format!("/status/{name}")))
+        },
+    },
+    Declared {
+        row: "Conditions",
+        covers: |it| {
+            let is_any = |types: &[&str]| types.iter().any(|type_| it.is_in(&format!("[{type_}]")));
+            match (it.upstream, it.lws) {
+                (None, _) if is_any(&["Reconciling"]) => true,
+                (None, Some(value)) => {
+                    value != "True" && is_any(&["Available", "Progressing", "UpdateInProgress"])
+                }
+                values => values == (Some("GroupsProgressing"), Some("GroupUnschedulable")),
+            }
         },
     },
     Declared {

@@ -35,8 +35,7 @@ pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
             GroupPlacementType::ExclusiveTopology,
             "requires spec.leaderWorkerTemplate.subGroupPolicy",
         );
-    }
-    if spec.placement_policy.is_some() && group.is_some() && group == subgroup {
+    } else if spec.placement_policy.is_some() && group.is_some() && group == subgroup {
         let path = match spec.subgroup_topology() {
             Some(_) => SUBGROUP_PLACEMENT_PATH,
             None => GROUP_PLACEMENT_PATH,
