@@ -130,18 +130,26 @@ spec:
   validations:
   - expression: variables.isCopyOfTemplate || variables.labels[0] == variables.labels[1] || variables.mayManageMetadata
     reason: Forbidden
-    message: >-
-      only controllers may write labels under leaderworkerset.sigs.k8s.io/ and
-      disaggregatedset.x-k8s.io/, also in templates; that takes the verb manage-metadata on
-      leaderworkersets
+    messageExpression: >-
+      'only controllers may write labels under leaderworkerset.sigs.k8s.io/ and
+      disaggregatedset.x-k8s.io/, also in templates; leave these unset or unchanged, or get the verb
+      manage-metadata on leaderworkersets:' +
+      variables.labels[0].transformList(place, entries, entries.transformList(key, value,
+      variables.labels[1][?place][?key] != optional.of(value), ' ' + string(key)).join('')).join('') +
+      variables.labels[1].transformList(place, entries, entries.transformList(key, value,
+      !variables.labels[0][?place][?key].hasValue(), ' ' + string(key)).join('')).join('')
   - expression: >-
       variables.isCopyOfTemplate || variables.annotations[0] == variables.annotations[1] ||
       variables.isCopyOfAnnotations || variables.mayManageMetadata
     reason: Forbidden
-    message: >-
-      only controllers may write their annotations under leaderworkerset.sigs.k8s.io/ and
-      disaggregatedset.x-k8s.io/, also in templates; that takes the verb manage-metadata on
-      leaderworkersets
+    messageExpression: >-
+      'only controllers may write their annotations under leaderworkerset.sigs.k8s.io/ and
+      disaggregatedset.x-k8s.io/, also in templates; leave these unset or unchanged, or get the verb
+      manage-metadata on leaderworkersets:' +
+      variables.annotations[0].transformList(place, entries, entries.transformList(key, value,
+      variables.annotations[1][?place][?key] != optional.of(value), ' ' + string(key)).join('')).join('') +
+      variables.annotations[1].transformList(place, entries, entries.transformList(key, value,
+      !variables.annotations[0][?place][?key].hasValue(), ' ' + string(key)).join('')).join('')
   # The StatefulSet controller creates pods from a revision, and reads a key such as `Labels` as the
   # real field. The rules above would miss it.
   - expression: >-

@@ -276,7 +276,7 @@ fn describe(kind: &str, set: &DynamicObject, facts: SetFacts, release: Release) 
     let check = |outcome| match outcome {
         ReleaseEffect::Stays => Check::good(AREA, found("keeps its pods")),
         ReleaseEffect::ContinuesRollout => warning(
-            "continues its rollout or canary, which can replace old pods",
+            "continues its rollout, which can replace old pods",
             "to avoid that, finish or undo the rollout first",
         ),
         ReleaseEffect::Rolls => warning("replaces its pods in a rollout", surge),

@@ -27,7 +27,7 @@ pub fn render(report: &Report, colors: Colors) -> String {
     }
     match report.restarts_pods {
         Some(true) => text.push_str("Pods restart: a rollout replaces the groups.\n"),
-        Some(false) => text.push_str("No pod restarts: the templates do not change.\n"),
+        Some(false) => text.push_str("No pod restarts: no group runs other templates.\n"),
         None => {}
     }
     text

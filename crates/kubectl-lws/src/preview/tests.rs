@@ -73,7 +73,8 @@ Pods restart: a rollout replaces the groups.
 ";
     assert_eq!(text(&new, Some(&old)), expected);
     assert!(
-        text(&old, Some(&old)).ends_with("valid\nNo pod restarts: the templates do not change.\n")
+        text(&old, Some(&old))
+            .ends_with("valid\nNo pod restarts: no group runs other templates.\n")
     );
     assert_eq!(
         text(&new, None),

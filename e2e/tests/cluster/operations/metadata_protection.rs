@@ -118,6 +118,16 @@ async fn editor_cannot_write_the_metadata_of_a_controller() -> Result<()> {
         ] {
             assert_denied(submit(ctx, "create", object), text);
         }
+        let removal = format!("annotate pod/llm-0 {}- {AS_EDITOR}", annotation::SIZE);
+        assert_denied(
+            ctx.kubectl_line(&removal).await,
+            &format!(": {}", annotation::SIZE),
+        );
+        let addition = format!("label pod/llm-0 {}=a {AS_EDITOR}", ds_label::ROLE);
+        assert_denied(
+            ctx.kubectl_line(&addition).await,
+            &format!(": {}", ds_label::ROLE),
+        );
         ctx.kubectl_line(&format!("label pod/llm-0 team=a {AS_EDITOR}"))
             .await?;
 

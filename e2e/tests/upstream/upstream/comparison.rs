@@ -91,26 +91,6 @@ async fn try_update(testbed: &Testbed, set: &Value, seed: u64) -> Result<Option<
 
 /// Prints in how many sets each declared difference occurs. Fails if there is another difference.
 fn compare(upstream: &Fields, lws: &Fields, release: &Release) -> Result<()> {
-    // DUMP
-    let dump = |fields: &Fields| {
-        json!(Vec::from_iter(fields.0.iter().map(|(f, v)| json!([
-            f.namespace,
-            f.kind,
-            f.name,
-            f.path,
-            v
-        ]))))
-    };
-    std::fs::write(
-        format!("/tmp/fields-{}.json", release.version),
-        json!([
-            dump(upstream),
-            dump(lws),
-            Vec::from_iter(seeds()?.map(|seed| random::set("seed", seed, release)))
-        ])
-        .to_string(),
-    )?;
-    // END
     let sets = Vec::from_iter(seeds()?.map(|seed| random::set("seed", seed, release)));
     let manifests = BTreeMap::from_iter(sets.iter().map(|set| (namespace_of(set), set)));
     let mut declared = Vec::from_iter(&DECLARED);

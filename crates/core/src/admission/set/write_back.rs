@@ -93,6 +93,8 @@ pub(super) fn warn_of_removed_fields(
     let removed: Vec<String> = added_fields(old)
         .difference(&added_fields(new))
         .filter(|field| remaining_roles.contains(&field.role))
+        // Admission itself advises replacing this deprecated field.
+        .filter(|field| field.name != "maxConcurrentSliceUpdates")
         .map(ToString::to_string)
         .filter(|path| !overrides::has_field(kind, stored, path))
         .collect();

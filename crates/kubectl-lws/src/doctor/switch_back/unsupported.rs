@@ -55,7 +55,7 @@ pub(super) fn find(set: &Value, release: Release) -> Vec<Obstacle> {
         {
             obstacles.push((
                 "upstream lacks spec.rolloutStrategy".to_owned(),
-                "finish or undo the rollout; upstream would promote a canary, and update all slices at once",
+                "finish or undo any rollout, and remove it; upstream would promote a canary, and update all slices at once",
             ));
         }
     }
