@@ -40,11 +40,13 @@ const ABBREVIATIONS: [(&str, &str); 2] = [
 ];
 
 /// Variables that configure the tests and are not injected into pods.
-const TEST_VARIABLES: [&str; 4] = [
+const TEST_VARIABLES: [&str; 6] = [
     "LWS_CACHE_DIR",
     "LWS_KUBERNETES",
+    "LWS_SEEDS",
     "LWS_TEST_LEVEL",
     "LWS_TRACE",
+    "LWS_UPSTREAM",
 ];
 
 /// Runs the command.

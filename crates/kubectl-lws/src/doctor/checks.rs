@@ -153,10 +153,15 @@ fn webhooks(installation: &Installation) -> Vec<Check> {
                 .collect::<Hooks<'_>>(),
         )
     });
+    // By default, the chart of upstream v1.0.0 has no webhook for DisaggregatedSets.
+    let is_needed = |hook: &&str| !installation.is_upstream() || *hook != "vdisaggregatedset.kb.io";
     WEBHOOKS
         .iter()
         .zip([mutating, validating])
-        .map(|((name, hooks), found)| webhook_configuration(name, hooks, found, installation.now))
+        .map(|((name, hooks), found)| {
+            let hooks = Vec::from_iter(hooks.iter().copied().filter(is_needed));
+            webhook_configuration(name, &hooks, found, installation.now)
+        })
         .collect()
 }
 

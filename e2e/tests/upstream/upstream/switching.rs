@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Result, ensure};
+use lws_api::names::label;
 use lws_e2e::fixtures::guides::guide;
 use lws_e2e::{Kind, Object};
 use serde_json::Value;
@@ -55,7 +56,11 @@ impl Pods {
 
 /// Switches a settled cluster to lws. Fails if that deletes a pod.
 pub async fn switch(testbed: &mut Testbed, method: Method) -> Result<()> {
-    let pods = Pods::list(testbed).await?;
+    let mut pods = Pods::list(testbed).await?;
+    if testbed.release.is_v1_0() {
+        let leaders = testbed.list(Kind::StatefulSet).await?;
+        pods.0.retain(|pod| !is_released(pod, &leaders));
+    }
     println!("switching {} pods to lws", pods.0.len());
     let [steps, verify] = guide("migration.md", method.heading)?;
     doctor(testbed, "").await?;
@@ -68,6 +73,20 @@ pub async fn switch(testbed: &mut Testbed, method: Method) -> Result<()> {
     let deleted = pods.deleted(testbed).await?;
     ensure!(deleted.is_empty(), "the switch deleted {deleted:#?}");
     doctor(testbed, "").await.map(drop)
+}
+
+/// Returns whether upstream has lowered the partition so that the group of an old pod is replaced.
+///
+/// On Kubernetes 1.34, the StatefulSet controller does not replace it while a higher index is
+/// unready. v1.0.0 then waits, but v1.1.0 and lws delete the group themselves.
+fn is_released(pod: &Object, stateful_sets: &[Object]) -> bool {
+    let index = pod.label(label::GROUP_INDEX).and_then(|it| it.parse().ok());
+    stateful_sets.iter().any(|leaders| {
+        namespace_of(leaders.json()) == namespace_of(pod.json())
+            && Some(leaders.name()) == pod.label(label::NAME)
+            && leaders.label(label::REVISION) != pod.label(label::REVISION)
+            && index >= Some(leaders.int_at("/spec/updateStrategy/rollingUpdate/partition"))
+    })
 }
 
 /// Switches a settled cluster to upstream. Fails unless the deleted pods are as `doctor` predicted.

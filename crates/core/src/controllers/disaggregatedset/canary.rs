@@ -1,9 +1,9 @@
-//! Finds the slices in which an active canary stops the rollout.
+//! Reports an active canary, and cleans up after one.
 //!
 //! lws does not start or advance a canary. While `percent` is below 100, a slice keeps the groups
 //! that it has of each revision, so that taking over from upstream promotes nothing.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use lws_api::names::ds_annotation::{CANARY_ADMITTED_REPLICAS, CANARY_STABLE};
 use lws_api::rollout_strategy::CanaryStatus;
@@ -11,46 +11,12 @@ use serde_json::Value;
 
 use super::children::DsChild;
 use super::snapshot::DsSnapshot;
-use crate::model::state;
 use crate::plan::metadata_patch::MetadataPatch;
 
-/// Returns the *baseline* of each slice that has one: the old revision that the canary keeps.
-///
-/// The baseline is the revision that upstream has marked, or else the oldest one with replicas. If
-/// that is the target revision, the user has rolled back, and the slice has an ordinary rollout.
-pub(super) fn baselines(snapshot: &DsSnapshot) -> BTreeMap<u32, &str> {
-    if snapshot.ds.spec.active_canary().is_none() {
-        return BTreeMap::new();
-    }
-    let is_marked = |child: &DsChild| state::is_canary_baseline(&child.lws.meta);
-    let mut candidates: Vec<&DsChild> = snapshot
-        .children
-        .list
-        .iter()
-        .filter(|child| child.slice < snapshot.slices() && !child.is_terminating())
-        .filter(|child| is_marked(child) || child.replicas() > 0)
-        .collect();
-    // Among equals, prefer an old revision, so that a doubt never promotes the canary.
-    candidates.sort_by_key(|child| {
-        let created = if is_marked(child) {
-            None
-        } else {
-            state::original_created(&child.lws.meta)
-        };
-        (!is_marked(child), created, snapshot.is_target(child))
-    });
-    let mut by_slice = BTreeMap::new();
-    for child in candidates {
-        by_slice.entry(child.slice).or_insert(child.revision());
-    }
-    by_slice.retain(|_, revision| *revision != snapshot.target.revision);
-    by_slice
-}
-
-/// Returns `status.canary`, which is present while a slice has a [baseline](baselines).
+/// Returns `status.canary`, which is present while a slice has a baseline.
 pub(super) fn status(snapshot: &DsSnapshot) -> Option<CanaryStatus> {
     let canary = snapshot.ds.spec.active_canary()?;
-    let revisions: BTreeSet<&str> = baselines(snapshot).into_values().collect();
+    let revisions: BTreeSet<&str> = snapshot.canary_baselines().into_values().collect();
     if revisions.is_empty() {
         return None;
     }

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use lws_api::disaggregatedset::Role;
 use lws_api::names::ds_label;
 
-use super::canary;
 use super::children::{DsChild, DsChildren};
 use super::claims::DsClaims;
 use super::readiness::{self, Observation};
@@ -85,7 +84,40 @@ impl DsSnapshot {
     /// Checks whether a pause or a canary stops a rollout that has old children left to replace.
     pub fn is_paused(&self) -> bool {
         (state::is_ds_paused(&self.ds.meta) && self.has_old_children())
-            || !canary::baselines(self).is_empty()
+            || !self.canary_baselines().is_empty()
+    }
+
+    /// Returns the *baseline* of each slice that has one: the old revision that a canary keeps.
+    ///
+    /// The baseline is the revision that upstream has marked, or else the oldest one with replicas. If
+    /// that is the target revision, the user has rolled back, and the slice has an ordinary rollout.
+    pub(super) fn canary_baselines(&self) -> BTreeMap<u32, &str> {
+        if self.ds.spec.active_canary().is_none() {
+            return BTreeMap::new();
+        }
+        let is_marked = |child: &DsChild| state::is_canary_baseline(&child.lws.meta);
+        let mut candidates: Vec<&DsChild> = self
+            .children
+            .list
+            .iter()
+            .filter(|child| child.slice < self.slices() && !child.is_terminating())
+            .filter(|child| is_marked(child) || child.replicas() > 0)
+            .collect();
+        // Among equals, prefer an old revision, so that a doubt never promotes the canary.
+        candidates.sort_by_key(|child| {
+            let created = if is_marked(child) {
+                None
+            } else {
+                state::original_created(&child.lws.meta)
+            };
+            (!is_marked(child), created, self.is_target(child))
+        });
+        let mut by_slice = BTreeMap::new();
+        for child in candidates {
+            by_slice.entry(child.slice).or_insert(child.revision());
+        }
+        by_slice.retain(|_, revision| *revision != self.target.revision);
+        by_slice
     }
 
     /// Checks whether the start of a rollout must wait until a child has replaced a group that is
