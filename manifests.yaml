@@ -20697,8 +20697,9 @@ spec:
       entries, entries.transformList(key, value, !variables.labels[0][?place][?key].hasValue(),
       '' '' + string(key)).join('''')).join('''')'
     reason: Forbidden
-  - expression: variables.isCopyOfTemplate || variables.annotations[0] == variables.annotations[1]
-      || variables.isCopyOfAnnotations || variables.mayManageMetadata
+  - expression: |-
+      variables.isCopyOfTemplate || variables.annotations[0] == variables.annotations[1] ||
+      variables.isCopyOfAnnotations || variables.mayManageMetadata
     messageExpression: '''only controllers may write their annotations under leaderworkerset.sigs.k8s.io/
       and disaggregatedset.x-k8s.io/, also in templates; leave these unset or unchanged,
       or get the verb manage-metadata on leaderworkersets:'' + variables.annotations[0].transformList(place,
@@ -20708,14 +20709,13 @@ spec:
       '' '' + string(key)).join('''')).join('''')'
     reason: Forbidden
   - expression: |-
-      variables.created != 'controllerrevisions' || variables.isCopyOfTemplate || {'spec': dyn(object.?data.orValue({})),
-
+      variables.created != 'controllerrevisions' || variables.isCopyOfTemplate ||
+      {'spec': dyn(object.?data.orValue({})),
        'template': dyn(object.?data.?spec.orValue({})),
        'metadata': dyn(object.?data.?spec.?template.orValue({})),
        'labels': dyn(object.?data.?spec.?template.?metadata.orValue({})),
        'annotations': dyn(object.?data.?spec.?template.?metadata.orValue({}))
       }.all(field, parent, type(parent) != map ||
-
         parent.all(key, key == field || !key.matches('(?i)^' + field + '$')))
     message: the keys on the path data.spec.template.metadata of a ControllerRevision
       must be in lower case
@@ -20729,16 +20729,25 @@ spec:
     name: statefulSetControllerUsernames
   - expression: '["system:kube-scheduler","system:serviceaccount:volcano-system:volcano-scheduler"]'
     name: bindingAnnotationUsernames
-  - expression: '[''disaggregatedset.x-k8s.io/auto-compute-domain'', ''disaggregatedset.x-k8s.io/paused'',
-      ''leaderworkerset.sigs.k8s.io/auto-compute-domain'', ''leaderworkerset.sigs.k8s.io/compute-domain-containers'',
-      ''leaderworkerset.sigs.k8s.io/exclusive-topology'', ''leaderworkerset.sigs.k8s.io/experimental-recreate-group-after-start'',
-      ''leaderworkerset.sigs.k8s.io/freeze'', ''leaderworkerset.sigs.k8s.io/overrides'',
-      ''leaderworkerset.sigs.k8s.io/paused'', ''leaderworkerset.sigs.k8s.io/recover'',
-      ''leaderworkerset.sigs.k8s.io/skip-template-dry-run'', ''leaderworkerset.sigs.k8s.io/subgroup-exclusive-topology'',
-      ''leaderworkerset.sigs.k8s.io/undone-version'']'
+  - expression: |-
+      ['disaggregatedset.x-k8s.io/auto-compute-domain',
+      'disaggregatedset.x-k8s.io/paused',
+      'leaderworkerset.sigs.k8s.io/auto-compute-domain',
+      'leaderworkerset.sigs.k8s.io/compute-domain-containers',
+      'leaderworkerset.sigs.k8s.io/exclusive-topology',
+      'leaderworkerset.sigs.k8s.io/experimental-recreate-group-after-start',
+      'leaderworkerset.sigs.k8s.io/freeze',
+      'leaderworkerset.sigs.k8s.io/overrides',
+      'leaderworkerset.sigs.k8s.io/paused',
+      'leaderworkerset.sigs.k8s.io/recover',
+      'leaderworkerset.sigs.k8s.io/skip-template-dry-run',
+      'leaderworkerset.sigs.k8s.io/subgroup-exclusive-topology',
+      'leaderworkerset.sigs.k8s.io/undone-version']
     name: userAnnotations
-  - expression: '[''disaggregatedset.x-k8s.io/compute-domain-requested'', ''leaderworkerset.sigs.k8s.io/group-identity'',
-      ''leaderworkerset.sigs.k8s.io/pod-termination-policy'']'
+  - expression: |-
+      ['disaggregatedset.x-k8s.io/compute-domain-requested',
+      'leaderworkerset.sigs.k8s.io/group-identity',
+      'leaderworkerset.sigs.k8s.io/pod-termination-policy']
     name: webhookAnnotations
   - expression: 'request.resource.resource + (request.?subResource.orValue('''') ==
       '''' ? '''' : ''/'' + request.subResource)'
@@ -20749,7 +20758,6 @@ spec:
     name: isSet
   - expression: |-
       [object, oldObject].map(o, o == null ? dyn({}) :
-
         variables.resource in ['deployments', 'replicasets', 'statefulsets'] ?
           dyn({'self': dyn(o), 'template': dyn(o.?spec.?template.orValue({}))}) :
         variables.resource == 'controllerrevisions' ?
@@ -20768,7 +20776,6 @@ spec:
     name: places
   - expression: |-
       variables.places.map(places, places
-
         .transformMap(place, owner, owner.?metadata.?labels.orValue({}))
         .transformMap(place, all, type(all) == map, all.transformMap(key, value,
           key.startsWith('leaderworkerset.sigs.k8s.io/') || key.startsWith('disaggregatedset.x-k8s.io/'),
@@ -20777,7 +20784,6 @@ spec:
     name: labels
   - expression: |-
       variables.places.map(places, places
-
         .transformMap(place, owner, owner.?metadata.?annotations.orValue({}))
         .transformMap(place, all, type(all) == map, all.transformMap(key, value,
           (key.startsWith('leaderworkerset.sigs.k8s.io/') || key.startsWith('disaggregatedset.x-k8s.io/'))
@@ -20786,14 +20792,14 @@ spec:
           value))
         .transformMap(place, protected, protected.size() > 0, protected))
     name: annotations
-  - expression: (variables.created == 'pods' && request.userInfo.username in variables.podControllerUsernames)
-      || (variables.created == 'replicasets' && request.userInfo.username in variables.deploymentControllerUsernames)
-      || (variables.created == 'controllerrevisions' && request.userInfo.username
-      in variables.statefulSetControllerUsernames)
+  - expression: |-
+      (variables.created == 'pods' && request.userInfo.username in variables.podControllerUsernames) ||
+      (variables.created == 'replicasets' && request.userInfo.username in variables.deploymentControllerUsernames) ||
+      (variables.created == 'controllerrevisions' && request.userInfo.username in variables.statefulSetControllerUsernames)
     name: isCopyOfTemplate
   - expression: |-
-      (variables.created in ['bindings', 'pods/binding'] && request.userInfo.username in variables.bindingAnnotationUsernames) || (variables.resource == 'replicasets' && request.userInfo.username in variables.deploymentControllerUsernames &&
-
+      (variables.created in ['bindings', 'pods/binding'] && request.userInfo.username in variables.bindingAnnotationUsernames) ||
+      (variables.resource == 'replicasets' && request.userInfo.username in variables.deploymentControllerUsernames &&
         variables.annotations[0].?template.orValue({}) == variables.annotations[1].?template.orValue({}))
     name: isCopyOfAnnotations
   - expression: authorizer.group('leaderworkerset.x-k8s.io').resource('leaderworkersets').check('manage-metadata').allowed()

@@ -46,7 +46,7 @@ spec:
     expression: '["system:kube-scheduler","system:serviceaccount:volcano-system:volcano-scheduler"]'
   # The annotations that anyone may write.
   - name: userAnnotations
-    expression: >-
+    expression: |-
       ['disaggregatedset.x-k8s.io/auto-compute-domain',
       'disaggregatedset.x-k8s.io/paused',
       'leaderworkerset.sigs.k8s.io/auto-compute-domain',
@@ -62,13 +62,13 @@ spec:
       'leaderworkerset.sigs.k8s.io/undone-version']
   # The annotations that the mutating webhook adds to a set, under the name of the requester.
   - name: webhookAnnotations
-    expression: >-
+    expression: |-
       ['disaggregatedset.x-k8s.io/compute-domain-requested',
       'leaderworkerset.sigs.k8s.io/group-identity',
       'leaderworkerset.sigs.k8s.io/pod-termination-policy']
   # For example, `pods` or `pods/binding`.
   - name: resource
-    expression: >-
+    expression: |-
       request.resource.resource + (request.?subResource.orValue('') == '' ? '' : '/' + request.subResource)
   - name: created
     expression: "request.operation == 'CREATE' ? variables.resource : ''"
@@ -76,7 +76,7 @@ spec:
     expression: variables.resource in ['leaderworkersets', 'disaggregatedsets']
   # For the new and the old object, a map from each place that can have metadata to its owner.
   - name: places
-    expression: >-
+    expression: |-
       [object, oldObject].map(o, o == null ? dyn({}) :
         variables.resource in ['deployments', 'replicasets', 'statefulsets'] ?
           dyn({'self': dyn(o), 'template': dyn(o.?spec.?template.orValue({}))}) :
@@ -95,7 +95,7 @@ spec:
         dyn({'self': dyn(o)}))
   # For the new and the old object, the protected entries of each place that has any.
   - name: labels
-    expression: >-
+    expression: |-
       variables.places.map(places, places
         .transformMap(place, owner, owner.?metadata.?labels.orValue({}))
         .transformMap(place, all, type(all) == map, all.transformMap(key, value,
@@ -103,7 +103,7 @@ spec:
           value))
         .transformMap(place, protected, protected.size() > 0, protected))
   - name: annotations
-    expression: >-
+    expression: |-
       variables.places.map(places, places
         .transformMap(place, owner, owner.?metadata.?annotations.orValue({}))
         .transformMap(place, all, type(all) == map, all.transformMap(key, value,
@@ -113,14 +113,14 @@ spec:
           value))
         .transformMap(place, protected, protected.size() > 0, protected))
   - name: isCopyOfTemplate
-    expression: >-
+    expression: |-
       (variables.created == 'pods' && request.userInfo.username in variables.podControllerUsernames) ||
       (variables.created == 'replicasets' && request.userInfo.username in variables.deploymentControllerUsernames) ||
       (variables.created == 'controllerrevisions' && request.userInfo.username in variables.statefulSetControllerUsernames)
   # A Deployment's annotations are copied to its ReplicaSet, and Volcano copies those of a pod to its
   # Binding.
   - name: isCopyOfAnnotations
-    expression: >-
+    expression: |-
       (variables.created in ['bindings', 'pods/binding'] && request.userInfo.username in variables.bindingAnnotationUsernames) ||
       (variables.resource == 'replicasets' && request.userInfo.username in variables.deploymentControllerUsernames &&
         variables.annotations[0].?template.orValue({}) == variables.annotations[1].?template.orValue({}))
@@ -138,7 +138,7 @@ spec:
       variables.labels[1][?place][?key] != optional.of(value), ' ' + string(key)).join('')).join('') +
       variables.labels[1].transformList(place, entries, entries.transformList(key, value,
       !variables.labels[0][?place][?key].hasValue(), ' ' + string(key)).join('')).join('')
-  - expression: >-
+  - expression: |-
       variables.isCopyOfTemplate || variables.annotations[0] == variables.annotations[1] ||
       variables.isCopyOfAnnotations || variables.mayManageMetadata
     reason: Forbidden
@@ -152,7 +152,7 @@ spec:
       !variables.annotations[0][?place][?key].hasValue(), ' ' + string(key)).join('')).join('')
   # The StatefulSet controller creates pods from a revision, and reads a key such as `Labels` as the
   # real field. The rules above would miss it.
-  - expression: >-
+  - expression: |-
       variables.created != 'controllerrevisions' || variables.isCopyOfTemplate ||
       {'spec': dyn(object.?data.orValue({})),
        'template': dyn(object.?data.?spec.orValue({})),
