@@ -46,7 +46,7 @@ mod tests {
             let notes = render(changelog, &version).unwrap();
             let start = format!("# v{version}\n\n## Changes\n\n- {change}\n\n## Upgrade");
             assert!(notes.starts_with(&start), "{notes}");
-            assert!(notes.contains("rolled out once"), "{notes}");
+            assert!(notes.contains("doctor --switch-back"), "{notes}");
             assert!(render("# Changelog\n", &version).is_err());
         }
     }

@@ -28,6 +28,8 @@ pub fn check_status_update(before: &Value, after: &Value) -> Result<(), Violatio
         if new["type"] == "Available"
             && new["status"] != "True"
             && state.is_string()
+            // Upstream prescribes this reason, so it takes precedence over the state.
+            && new["reason"] != "InvalidTemplate"
             && (new["reason"] != *state || state == "Available" || new["message"] == "")
         {
             return Invariant::AccurateStatus.fail(format!("the state is {state}, but {new}"));

@@ -178,6 +178,10 @@ mod tests {
         for &name in EXTENSIONS.iter().chain([&PLACEMENT_POLICY]) {
             let (with, without) = (|| json!({name: {}}), || json!({}));
             let path = format!("spec.{name}");
+            if name == "maxConcurrentSliceUpdates" {
+                assert!(!warns(without(), with(), &path));
+                continue;
+            }
             assert!(warns(without(), with(), &path), "{name}");
             assert!(!warns(with(), without(), &path), "{name}");
 

@@ -30,7 +30,9 @@ pub fn check_converged(store: &Store, history: &History, may_stall: bool) -> Res
     }
     let converged = Converged { store, history, ds };
     converged.only_matching_groups_are_reported_as_updated()?;
-    if annotation(ds, annotations::PAUSED) == "true" {
+    let percent = ds.pointer("/spec/rolloutStrategy/canary/percent");
+    let has_canary = percent.is_some_and(|percent| percent != 100);
+    if annotation(ds, annotations::PAUSED) == "true" || has_canary {
         return Ok(());
     }
     converged.incomplete_revisions_are_removed()?;
