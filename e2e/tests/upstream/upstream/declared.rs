@@ -110,6 +110,7 @@ pub const DECLARED: [Declared; 13] = [
                 (None, Some(value)) => {
                     value != "True" && is_any(&["Available", "Progressing", "UpdateInProgress"])
                 }
+                (Some(value), None) => value != "True" && is_any(&["Progressing"]),
                 values => values == (Some("GroupsProgressing"), Some("GroupUnschedulable")),
             }
         },
