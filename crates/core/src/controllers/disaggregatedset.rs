@@ -26,7 +26,7 @@
 //! 8. `planner/rename.rs`: the pairing of removed roles with added ones.
 //!
 //! `slice/concurrency.rs` decides which slices stop their rollout, and `planner/stopped.rs` scales
-//! those slices. `canary.rs` finds the slices that a canary stops.
+//! those slices. `canary.rs` reports a canary that stops a rollout.
 //!
 //! `sub_roles/` and `scale_delay.rs` matter only for roles that have sub-roles.
 

@@ -1,4 +1,4 @@
-//! What a user with the role `edit` can and cannot write under metadata protection.
+//! The writes that metadata protection allows and denies for a user with the role `edit`.
 //!
 //! Fixtures and terms are defined in [`lws_e2e`].
 

@@ -19,7 +19,7 @@ const INSTALLED: &str = "kubectl get -n lws-system -o name clusterroles,clusterr
     rolebindings,poddisruptionbudgets,services,validatingadmissionpolicies,\
     validatingadmissionpolicybindings";
 
-/// What happens to a set once it runs.
+/// The state of a set at the time of the switch.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Stage {
     /// Its rollout to a new image completes.

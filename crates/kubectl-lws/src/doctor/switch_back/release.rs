@@ -92,11 +92,9 @@ impl ReleaseEffect {
             _ => {}
         }
         outcomes.extend(set.recent_field.filter(|_| is_v0).map(Self::MayDrop));
-        outcomes.extend(
-            set.newest_feature
-                .filter(|_| release < Release::V1_1)
-                .map(Self::MayDrop),
-        );
+        if release < Release::V1_1 {
+            outcomes.extend(set.newest_feature.map(Self::MayDrop));
+        }
         // Upstream v0.x hashes fewer fields than lws and v1.0.0 do. It therefore sees a revision
         // that they created as a template change, and starts a rollout.
         let is_renamed = set.is_renamed || (set.has_recent_revision && is_v0);

@@ -87,7 +87,9 @@ impl InvalidTemplate {
                 put(conditions, kind, "False", detail, lws.meta.generation, now);
             }
         }
-        let is_new = stored(PROGRESSING).is_none_or(|it| it.message != self.message);
-        self.warning.filter(|_| is_new)
+        if stored(PROGRESSING).is_some_and(|it| it.message == self.message) {
+            return None;
+        }
+        self.warning
     }
 }
