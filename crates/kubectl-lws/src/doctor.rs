@@ -2,7 +2,7 @@
 //!
 //! [`installation`] inspects the cluster with reads and dry runs, and [`checks`] evaluates the
 //! results. [`watches`], [`stored`], [`warnings`], [`dropped_fields`], [`rollout_defaults`],
-//! [`disabled`] and [`switch_back`] read and evaluate their own objects.
+//! [`waiting_rollouts`], [`disabled`] and [`switch_back`] read and evaluate their own objects.
 
 mod checks;
 mod compute_domains;
@@ -16,6 +16,7 @@ mod permissions;
 mod rollout_defaults;
 mod stored;
 mod switch_back;
+mod waiting_rollouts;
 mod warnings;
 mod watches;
 mod webhook_rules;
@@ -70,6 +71,7 @@ pub async fn run(
     checks.extend(warnings::checks(&cluster).await);
     checks.extend(dropped_fields::checks(&cluster).await);
     checks.extend(rollout_defaults::checks(&cluster).await);
+    checks.extend(waiting_rollouts::checks(&cluster, &installation).await);
     checks.extend(disabled::checks(&cluster, &installation).await);
     if let Some(release) = arguments.switch_back {
         checks.extend(switch_back::checks(&cluster, &installation, release).await);

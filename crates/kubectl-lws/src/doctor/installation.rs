@@ -91,13 +91,27 @@ pub struct Installation {
 impl Installation {
     /// Returns whether the LeaderWorkerSet CRD is upstream's, which lacks the policies of lws.
     pub fn is_upstream(&self) -> bool {
-        let Some(Ok(Some(crd))) = self.crds.first() else {
-            return false;
+        self.lacks_field("failurePolicy")
+    }
+
+    /// Returns whether the LeaderWorkerSet CRD is that of upstream v1.0.0 or older.
+    pub fn precedes_v1_1(&self) -> bool {
+        self.lacks_field("placementPolicy")
+    }
+
+    /// Returns whether the LeaderWorkerSet CRD exists, and its `spec` has no field with this name.
+    fn lacks_field(&self, name: &str) -> bool {
+        let spec_fields = || {
+            let crd = self.crds.first()?.as_ref().ok()?.as_ref()?;
+            let validation = crd.spec.versions.first()?.schema.as_ref()?;
+            let fields = validation
+                .open_api_v3_schema
+                .as_ref()?
+                .properties
+                .as_ref()?;
+            fields.get("spec")?.properties.as_ref()
         };
-        let spec = "/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties";
-        json!(crd)
-            .pointer(spec)
-            .is_some_and(|fields| fields.get("failurePolicy").is_none())
+        spec_fields().is_some_and(|fields| !fields.contains_key(name))
     }
 
     /// Returns the features that are on by default, but that the configuration or the flags switch

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::random::{self, NAME};
 use super::release::Release;
-use super::switching::{HELM, MANIFESTS, Method, Pods, switch, switch_back};
+use super::switching::{HELM, MANIFESTS, Method, Pods, doctor_checks, switch, switch_back};
 use super::testbed::{Controller, Testbed, namespace_of};
 
 /// Lists the objects of the installation, other than pods and their controllers.
@@ -63,6 +63,7 @@ async fn switch_and_switch_back(name: &str, method: Method, first_seed: u64) -> 
         "preview says that {restarting:?} restart"
     );
 
+    undo_reported_rollouts(&testbed, &self::sets("upstream", first_seed, &release)).await?;
     switch(&mut testbed, method).await?;
     check_editor(&testbed).await?;
     run_sets(&testbed, self::sets("lws", first_seed, &release)).await?;
@@ -177,6 +178,26 @@ async fn run_sets(testbed: &Testbed, candidates: Vec<Set>) -> Result<Vec<Set>> {
         );
     }
     Ok(sets)
+}
+
+/// Follows the advice of `doctor` for each rollout that a switch from v1.0.0 would advance.
+/// `originals` are the sets before their update.
+async fn undo_reported_rollouts(testbed: &Testbed, originals: &[Set]) -> Result<()> {
+    let mut checks = doctor_checks(testbed, "").await?;
+    checks.retain(|check| check["area"] == "rollouts");
+    ensure!(
+        checks.is_empty() || testbed.release.is_v1_0(),
+        "doctor fails: {checks:#?}"
+    );
+    for set in originals {
+        let prefix = format!(" {}/", namespace_of(&set.manifest));
+        let mut findings = checks.iter().filter_map(|check| check["found"].as_str());
+        if findings.any(|it| it.contains(&prefix)) {
+            println!("undoing the rollout in{prefix}");
+            apply(testbed, &set.manifest).await?;
+        }
+    }
+    testbed.settle().await
 }
 
 /// Changes the manifest of a set so that applying it brings the set into its stage.

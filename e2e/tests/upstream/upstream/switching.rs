@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Result, ensure};
-use lws_api::names::label;
 use lws_e2e::fixtures::guides::guide;
 use lws_e2e::{Kind, Object};
 use serde_json::Value;
@@ -56,11 +55,7 @@ impl Pods {
 
 /// Switches a settled cluster to lws. Fails if that deletes a pod.
 pub async fn switch(testbed: &mut Testbed, method: Method) -> Result<()> {
-    let mut pods = Pods::list(testbed).await?;
-    if testbed.release.is_v1_0() {
-        let leaders = testbed.list(Kind::StatefulSet).await?;
-        pods.0.retain(|pod| !is_released(pod, &leaders));
-    }
+    let pods = Pods::list(testbed).await?;
     println!("switching {} pods to lws", pods.0.len());
     let [steps, verify] = guide("migration.md", method.heading)?;
     doctor(testbed, "").await?;
@@ -73,20 +68,6 @@ pub async fn switch(testbed: &mut Testbed, method: Method) -> Result<()> {
     let deleted = pods.deleted(testbed).await?;
     ensure!(deleted.is_empty(), "the switch deleted {deleted:#?}");
     doctor(testbed, "").await.map(drop)
-}
-
-/// Returns whether upstream has lowered the partition so that the group of an old pod is replaced.
-///
-/// On Kubernetes 1.34, the StatefulSet controller does not replace it while a higher index is
-/// unready. v1.0.0 then waits, but v1.1.0 and lws delete the group themselves.
-fn is_released(pod: &Object, stateful_sets: &[Object]) -> bool {
-    let index = pod.label(label::GROUP_INDEX).and_then(|it| it.parse().ok());
-    stateful_sets.iter().any(|leaders| {
-        namespace_of(leaders.json()) == namespace_of(pod.json())
-            && Some(leaders.name()) == pod.label(label::NAME)
-            && leaders.label(label::REVISION) != pod.label(label::REVISION)
-            && index >= Some(leaders.int_at("/spec/updateStrategy/rollingUpdate/partition"))
-    })
 }
 
 /// Switches a settled cluster to upstream. Fails unless the deleted pods are as `doctor` predicted.
@@ -129,9 +110,13 @@ pub async fn switch_back(testbed: &mut Testbed, method: Method) -> Result<()> {
 
 /// Runs `kubectl lws doctor`, which must pass, and returns its checks.
 async fn doctor(testbed: &Testbed, flags: &str) -> Result<Vec<Value>> {
-    let command = format!("kubectl lws doctor -o json {flags} || [ $? = 1 ]");
-    let checks: Vec<Value> = serde_json::from_str(&testbed.shell.run(&command).await?)?;
+    let checks = doctor_checks(testbed, flags).await?;
     let broken = Vec::from_iter(checks.iter().filter(|it| it["status"] == "broken"));
     ensure!(broken.is_empty(), "doctor fails: {broken:#?}");
     Ok(checks)
+}
+
+pub async fn doctor_checks(testbed: &Testbed, flags: &str) -> Result<Vec<Value>> {
+    let command = format!("kubectl lws doctor -o json {flags} || [ $? = 1 ]");
+    Ok(serde_json::from_str(&testbed.shell.run(&command).await?)?)
 }
