@@ -9810,6 +9810,12 @@ spec:
                     default: false
                     description: Whether the desired groups are available.
                     type: boolean
+                  finishedRevisions:
+                    description: The last two revisions whose rollout has finished,
+                      the latest first.
+                    items:
+                      type: string
+                    type: array
                   overQuotaTime:
                     description: Time since which a LeaderWorkerSet has lacked quota,
                       or the ResourceClaim of a pod.
@@ -9819,10 +9825,22 @@ spec:
                     default: Unknown
                     description: Phase of the rollout.
                     type: string
+                  servedRevisions:
+                    description: The last two revisions in which a DisaggregatedSet
+                      has served with all roles, the latest first. An empty name means
+                      that no earlier revision has served.
+                    items:
+                      type: string
+                    type: array
                   surgeEviction:
                     default: false
                     description: Whether the set is replacing a group for an eviction.
                     type: boolean
+                  unscheduledTime:
+                    description: Time since which a LeaderWorkerSet's new revision
+                      has lacked capacity, although the old one occupies none.
+                    format: date-time
+                    type: string
                   updateStartTime:
                     description: Time since which a LeaderWorkerSet has had groups
                       that its rollout must replace.
@@ -19493,6 +19511,12 @@ spec:
                     default: false
                     description: Whether the desired groups are available.
                     type: boolean
+                  finishedRevisions:
+                    description: The last two revisions whose rollout has finished,
+                      the latest first.
+                    items:
+                      type: string
+                    type: array
                   overQuotaTime:
                     description: Time since which a LeaderWorkerSet has lacked quota,
                       or the ResourceClaim of a pod.
@@ -19502,10 +19526,22 @@ spec:
                     default: Unknown
                     description: Phase of the rollout.
                     type: string
+                  servedRevisions:
+                    description: The last two revisions in which a DisaggregatedSet
+                      has served with all roles, the latest first. An empty name means
+                      that no earlier revision has served.
+                    items:
+                      type: string
+                    type: array
                   surgeEviction:
                     default: false
                     description: Whether the set is replacing a group for an eviction.
                     type: boolean
+                  unscheduledTime:
+                    description: Time since which a LeaderWorkerSet's new revision
+                      has lacked capacity, although the old one occupies none.
+                    format: date-time
+                    type: string
                   updateStartTime:
                     description: Time since which a LeaderWorkerSet has had groups
                       that its rollout must replace.

@@ -9437,6 +9437,11 @@ spec:
                     default: false
                     description: Whether the desired groups are available.
                     type: boolean
+                  finishedRevisions:
+                    description: The last two revisions whose rollout has finished, the latest first.
+                    items:
+                      type: string
+                    type: array
                   overQuotaTime:
                     description: >-
                       Time since which a LeaderWorkerSet has lacked quota, or the ResourceClaim of a
@@ -9447,10 +9452,23 @@ spec:
                     default: Unknown
                     description: Phase of the rollout.
                     type: string
+                  servedRevisions:
+                    description: >-
+                      The last two revisions in which a DisaggregatedSet has served with all roles,
+                      the latest first. An empty name means that no earlier revision has served.
+                    items:
+                      type: string
+                    type: array
                   surgeEviction:
                     default: false
                     description: Whether the set is replacing a group for an eviction.
                     type: boolean
+                  unscheduledTime:
+                    description: >-
+                      Time since which a LeaderWorkerSet's new revision has lacked capacity, although
+                      the old one occupies none.
+                    format: date-time
+                    type: string
                   updateStartTime:
                     description: Time since which a LeaderWorkerSet has had groups that its rollout must replace.
                     format: date-time

@@ -13,7 +13,7 @@ rules:
   resources: [leaderworkersets, disaggregatedsets]
   verbs: [get, list]
 - apiGroups: [""]
-  resources: [nodes, pods, resourcequotas, persistentvolumeclaims, persistentvolumes]
+  resources: [nodes, pods, resourcequotas, services, persistentvolumeclaims, persistentvolumes]
   verbs: [list]
 - apiGroups: [resource.k8s.io]
   resources: [deviceclasses]

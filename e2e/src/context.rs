@@ -69,6 +69,14 @@ pub async fn on_shared_cluster(test: impl AsyncFnOnce(&TestContext) -> Result<()
     TestContext::run(env, generated_namespace(), test).await
 }
 
+/// Runs a test in a namespace of a cluster that the caller has set up.
+pub async fn on_cluster(
+    env: TestEnv,
+    test: impl AsyncFnOnce(&TestContext) -> Result<()>,
+) -> Result<()> {
+    TestContext::run(Arc::new(env), generated_namespace(), test).await
+}
+
 fn generated_namespace() -> Value {
     json!({"generateName": "t-"})
 }

@@ -9,6 +9,7 @@ pub mod examples;
 pub mod guides;
 pub mod lease;
 pub mod lws_rollout;
+pub mod model;
 pub mod monitoring;
 pub mod node_loss;
 pub mod other_writers;

@@ -50,9 +50,9 @@ pub use cluster::{
 };
 pub use context::gpus::{GPU, GpuSource, Shape};
 pub use context::{
-    CommandOutput, Denial, RESERVED_TAINT, TestContext, on_new_installation, on_own_cluster,
-    on_own_cluster_in, on_own_cluster_with, on_shared_cluster, on_upgradable_cluster,
-    run_exclusively, wait_for,
+    CommandOutput, Denial, RESERVED_TAINT, TestContext, on_cluster, on_new_installation,
+    on_own_cluster, on_own_cluster_in, on_own_cluster_with, on_shared_cluster,
+    on_upgradable_cluster, run_exclusively, wait_for,
 };
 pub use foreign_webhook::ForeignWebhook;
 pub use karpenter::{GPUS_PER_NODE, Karpenter, NODE_PURPOSE, NodePool};

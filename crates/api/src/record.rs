@@ -27,8 +27,19 @@ pub struct StatusRecord {
     /// Time since which a LeaderWorkerSet has lacked quota, or the ResourceClaim of a pod.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub over_quota_time: Option<Time>,
+    /// Time since which a LeaderWorkerSet's new revision has lacked capacity, although the old one
+    /// occupies none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unscheduled_time: Option<Time>,
     /// Whether the set is replacing a group for an eviction.
     pub surge_eviction: bool,
+    /// The last two revisions whose rollout has finished, the latest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub finished_revisions: Vec<String>,
+    /// The last two revisions in which a DisaggregatedSet has served with all roles, the latest
+    /// first. An empty name means that no earlier revision has served.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub served_revisions: Vec<String>,
 }
 
 /// Phase of a rollout.

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use lws_api::names::{ds_label, label};
 use serde::Deserialize;
@@ -12,7 +13,7 @@ use super::resources::{HOST_PORT, ONE, ResourceAmounts, amounts, devices_of, req
 use super::set::{Manager, Subject};
 use lws_core::model::json::{list_at, raw, str_at};
 use lws_core::model::wire::WireNode;
-use lws_core::model::{Node, PodSelector};
+use lws_core::model::{Node, PodSelector, Service};
 
 /// The JSON pointer to the required anti-affinity terms of a pod.
 pub(crate) const ANTI_AFFINITY: &str =
@@ -39,6 +40,8 @@ pub struct Cluster {
     pub volumes: Vec<Value>,
     /// The StatefulSets of the leaders. May be incomplete.
     pub leader_stateful_sets: Vec<Value>,
+    /// The Services of the sets' namespaces. May be incomplete.
+    pub services: Vec<Value>,
     /// The DeviceClasses. May be incomplete.
     pub device_classes: Vec<Value>,
 }
@@ -93,6 +96,8 @@ pub(crate) struct ClusterIndex<'a> {
     pub nodes: Vec<NodeUsage<'a>>,
     /// The required anti-affinity terms of the existing pods.
     pub repulsions: Vec<Repulsion<'a>>,
+    /// The Services that may select a single group.
+    pub services: Vec<Service>,
     node_indexes: BTreeMap<&'a str, usize>,
     /// The pods of each set, by namespace and by the key and value of the set's name label.
     set_pods: BTreeMap<(&'a str, &'a str, &'a str), Vec<&'a Value>>,
@@ -134,11 +139,16 @@ impl<'a> ClusterIndex<'a> {
         );
         let indexes = nodes.iter().enumerate().map(|(index, it)| (it.name, index));
         let claims = cluster.claims.iter();
+        let services = cluster.services.iter().flat_map(core::Service::deserialize);
         let mut snapshot = Self {
             cluster,
             node_indexes: indexes.collect(),
             nodes,
             repulsions: Vec::new(),
+            services: services
+                .map(Service::from)
+                .filter(Service::may_select_one_group)
+                .collect(),
             set_pods: BTreeMap::new(),
             group_nodes: BTreeMap::new(),
             claims: claims
@@ -150,6 +160,15 @@ impl<'a> ClusterIndex<'a> {
             snapshot.add_pod(pod);
         }
         snapshot
+    }
+
+    /// Returns whether Karpenter manages the node with this name, or any node if the name is empty.
+    pub fn has_karpenter_node(&self, name: &str) -> bool {
+        let mut nodes = self
+            .nodes
+            .iter()
+            .filter(|it| name.is_empty() || it.name == name);
+        nodes.any(|it| !label_of(it.object, "karpenter.sh/nodepool").is_empty())
     }
 
     fn add_pod(&mut self, pod: &'a Value) {

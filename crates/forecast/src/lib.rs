@@ -133,7 +133,7 @@ fn predict<'a>(
         return Err(NoForecast::NotOnDrainedNodes);
     }
     let controller = snapshot.cluster.controller;
-    let set = Set::read(subject, pods, controller)?;
+    let set = Set::read(subject, pods, &snapshot.services, controller)?;
     let capacities = Capacities::estimate(&set, snapshot);
     let outcomes = PredictedOutcomes::predict(&set, &capacities);
 

@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::annotation::PolicyChange;
 use super::capacity::Capacities;
 use super::outcome::{PredictedOutcome, PredictedOutcomes};
-use super::remedy::Remedy;
+use super::remedy::{Remedy, is_ordinal_under_karpenter};
 use super::requests;
 use super::set::{Set, Unit};
 use lws_core::model::json::{list_at, raw};
@@ -41,6 +41,17 @@ pub enum Note {
     NoSurgeGroupUnderKueue,
     /// A drain gets no surge group, because a role has sub-roles.
     NoSurgeGroupForSubRoles,
+    /// A drain gets no surge group, because a Service selects a single group.
+    NoSurgeGroupForSelectedGroup,
+    /// `waitForReplacementSeconds` does not suit the set, because Karpenter would move its Ordinal
+    /// groups again and again.
+    OrdinalUnderKarpenter,
+    /// On a full cluster, a start that hangs keeps its nodes from the other revision for far longer
+    /// than the groups have needed to load.
+    LongStartupDeadline {
+        /// The measured load time.
+        load_seconds: i64,
+    },
     /// No second group can start, because the template names a pod of group 0.
     TemplateNamesGroup,
     /// The PodDisruptionBudgets could not be listed, so the forecast ignores those of the user.
@@ -91,6 +102,15 @@ pub(crate) fn list(
     if outcomes.drain.given(true).is_outage() {
         notes.extend(set.units.iter().find_map(why_no_surge_group));
     }
+    if is_ordinal_under_karpenter(set, capacities) {
+        notes.push(Note::OrdinalUnderKarpenter);
+    }
+    if *outcomes.rollout.given(true) == PredictedOutcome::WaitsForCapacity {
+        let load = set
+            .load_seconds()
+            .filter(|load| has_long_deadline(set, *load));
+        notes.extend(load.map(|load_seconds| Note::LongStartupDeadline { load_seconds }));
+    }
     if set.names_its_first_group() {
         notes.push(Note::TemplateNamesGroup);
     }
@@ -126,6 +146,18 @@ pub(crate) fn list(
     notes
 }
 
+/// Returns whether a role has no `startupDeadlineSeconds`, or one above four times the `load`.
+fn has_long_deadline(set: &Set<'_>, load: i64) -> bool {
+    set.units.iter().any(|unit| {
+        let deadline = unit
+            .spec
+            .failure_policy
+            .as_ref()
+            .and_then(|it| it.startup_deadline_seconds);
+        deadline.is_none_or(|it| i64::from(it) > load.saturating_mul(4))
+    })
+}
+
 fn why_no_surge_group(unit: &Unit<'_>) -> Option<Note> {
     if !unit.spec.leader_worker_template.recreates_groups() {
         Some(Note::NoSurgeGroupWithoutRestarts)
@@ -133,6 +165,8 @@ fn why_no_surge_group(unit: &Unit<'_>) -> Option<Note> {
         Some(Note::NoSurgeGroupUnderKueue)
     } else if unit.is_sub_role {
         Some(Note::NoSurgeGroupForSubRoles)
+    } else if unit.has_own_service {
+        Some(Note::NoSurgeGroupForSelectedGroup)
     } else {
         None
     }

@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use super::annotation::{PolicyChange, changed_fields, with_changes};
 use super::capacity::Capacities;
+use super::object::node_of;
 use super::outcome::{PredictedOutcome, PredictedOutcomes};
 use super::requests;
 use super::set::{Set, Unit};
@@ -186,7 +187,9 @@ fn needed_changes(
     };
     let lacks_wait =
         |unit: &Unit<'_>| unit.supports_surge_eviction() && unit.wait_seconds().is_none();
-    if (surge_group_helps && set.units.iter().any(lacks_wait))
+    if (surge_group_helps
+        && set.units.iter().any(lacks_wait)
+        && !is_ordinal_under_karpenter(set, capacities))
         || matches!(drain, PredictedOutcome::LoadsTooLong { .. })
     {
         changes.push(PolicyChange::wait(set));
@@ -207,6 +210,14 @@ fn needed_changes(
         changes.push(PolicyChange::UpdateOneSlice);
     }
     changes
+}
+
+/// Returns whether Karpenter manages the nodes of Ordinal groups. Removing a surge group empties
+/// nodes, so Karpenter would consolidate the same group again and again.
+// Test: `ordinal_set_under_karpenter_is_advised_no_wait`.
+pub(crate) fn is_ordinal_under_karpenter(set: &Set<'_>, capacities: &Capacities<'_>) -> bool {
+    let mut units = set.units.iter().filter(|it| it.is_ordinal());
+    units.any(|it| capacities.snapshot.has_karpenter_node(node_of(&it.leader)))
 }
 
 /// Returns whether to loosen a budget that blocks drains. Such a budget also keeps the model

@@ -17,7 +17,7 @@ use lws_core::controllers::disaggregatedset::slice::SlicePacing;
 use lws_core::controllers::disaggregatedset::targets::{self, ScalingUnit};
 use lws_core::model::json::{list_at, raw};
 use lws_core::model::numbers::{count, unsigned};
-use lws_core::model::{Ds, Kind, Lws, state};
+use lws_core::model::{Ds, Kind, Lws, Service, state};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -101,6 +101,8 @@ pub(crate) struct Set<'a> {
     pub subject: Subject<'a>,
     /// The pods that have the set's name as a label.
     pods: &'a [&'a Value],
+    /// The Services that may select a single group.
+    services: &'a [Service],
     pub controller: Manager,
     /// The roles and sub-roles that are not scaled to 0. There is at least one.
     pub units: Vec<Unit<'a>>,
@@ -130,6 +132,7 @@ impl<'a> Set<'a> {
     pub fn read(
         subject: Subject<'a>,
         pods: &'a [&'a Value],
+        services: &'a [Service],
         controller: Manager,
     ) -> Result<Self, NoForecast> {
         let mut set = if subject.kind == Kind::DisaggregatedSet {
@@ -137,7 +140,10 @@ impl<'a> Set<'a> {
         } else {
             Self::read_lws(subject, pods)?
         };
-        set.controller = controller;
+        (set.controller, set.services) = (controller, services);
+        for unit in &mut set.units {
+            unit.has_own_service = services.iter().any(|it| unit.has_group_selected_by(it));
+        }
         if !subject.is_applied {
             set.record = StatusRecord::default();
         }
@@ -179,7 +185,7 @@ impl<'a> Set<'a> {
             object,
             ..self.subject
         };
-        Set::read(subject, self.pods, Manager::Running)
+        Set::read(subject, self.pods, self.services, Manager::Running)
     }
 
     fn read_lws(subject: Subject<'a>, pods: &'a [&'a Value]) -> Result<Self, NoForecast> {
@@ -195,6 +201,7 @@ impl<'a> Set<'a> {
         Ok(Self {
             subject,
             pods,
+            services: &[],
             controller: Manager::Running,
             copies: Vec::new(),
             units: vec![unit],
@@ -261,6 +268,7 @@ impl<'a> Set<'a> {
         Some(Self {
             subject,
             pods,
+            services: &[],
             controller: Manager::Running,
             copies: Vec::new(),
             units,
@@ -283,7 +291,7 @@ impl<'a> Set<'a> {
             object: self.subject.rolls_from?,
             ..self.subject
         };
-        Self::read(subject, self.pods, self.controller).ok()
+        Self::read(subject, self.pods, self.services, self.controller).ok()
     }
 
     /// Returns the desired groups of all roles and slices.

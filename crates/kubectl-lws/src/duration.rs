@@ -11,3 +11,12 @@ pub fn parse(text: &str) -> Result<Duration, String> {
         Err(_) => Err("expected a duration such as 90s or 10m".to_owned()),
     }
 }
+
+/// Parses a timeout. As in kubectl, zero means no limit.
+pub fn parse_timeout(text: &str) -> Result<Duration, String> {
+    let timeout = parse(text)?;
+    if timeout.is_zero() {
+        return Ok(Duration::MAX);
+    }
+    Ok(timeout)
+}

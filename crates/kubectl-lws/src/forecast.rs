@@ -4,19 +4,20 @@ mod table;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail, ensure};
 use clap::ValueEnum;
 use lws_forecast::{Manager, NoForecast, PatchTarget, PredictedOutcome};
 use serde_json::json;
 
-use crate::admission;
 use crate::cluster::{Cluster, Connection};
 use crate::manifest::{self, Manifest};
 use crate::names::{NameArg, parse_selector, qualify};
 use crate::output::{self, Colors, Format};
 use crate::prediction::fetch::{self, Patience};
 use crate::prediction::{Entry, Prediction, Report, advice, render, subject};
+use crate::{admission, duration};
 
 /// The exit code of `--node` if the drain would stop a model.
 const MODEL_STOPS: u8 = 2;
@@ -25,12 +26,16 @@ const UNKNOWN: u8 = 3;
 /// The exit code of `--node` if the models would keep serving, but the drain may not end.
 const DRAIN_WAITS: u8 = 4;
 
+/// The time between two forecasts of `--wait`. Each lists all nodes and pods.
+const WAIT_INTERVAL: Duration = Duration::from_secs(5);
+
 const EXAMPLES: &str = "Examples:
   kubectl lws forecast -A                   One row for each set in the cluster
   kubectl lws forecast llm                  The details and the remedies for one set
   kubectl lws forecast -f llm.yaml          The same for a manifest
   kubectl lws forecast llm --patch          The policies as a patch for kustomize
   kubectl lws forecast --node a --node b    The result of draining these nodes
+  kubectl lws forecast --node a --wait      Wait until draining the node is safe
 
 The command only reads. It also works while the upstream controller manages the cluster.
 
@@ -57,6 +62,12 @@ pub struct Arguments {
     /// namespace. Can be repeated.
     #[arg(long, value_name = "NAME", conflicts_with = "filename")]
     node: Vec<String>,
+    /// With --node, repeat the forecast until the exit code would be 0.
+    #[arg(long, requires = "node")]
+    wait: bool,
+    /// Maximum time for --wait, such as 90s or 10m. Unlimited if omitted or 0.
+    #[arg(long, requires = "wait", value_parser = duration::parse_timeout)]
+    timeout: Option<Duration>,
     /// Print the advised policies of one set as a patch for kustomize. It restarts no pod.
     #[arg(long, requires = "named", conflicts_with_all = ["node", "output"])]
     patch: bool,
@@ -88,10 +99,10 @@ pub async fn run(
     colors: Colors,
 ) -> Result<ExitCode> {
     let cluster = connection.connect().await?;
-    let selected = select(connection, &cluster, arguments).await?;
     if !arguments.node.is_empty() {
-        return run_for_drain(connection, &cluster, arguments, &selected, colors).await;
+        return run_for_drain(connection, &cluster, arguments, colors).await;
     }
+    let selected = select(connection, &cluster, arguments).await?;
     let reading = fetch::read(&cluster.client, &selected, Patience::Unlimited).await?;
     let is_applied = arguments.filename.is_empty();
     let mut sets = selected.clone();
@@ -128,9 +139,43 @@ async fn run_for_drain(
     connection: &Connection,
     cluster: &Cluster,
     arguments: &Arguments,
-    selected: &[Manifest],
     colors: Colors,
 ) -> Result<ExitCode> {
+    let (start, mut shown) = (Instant::now(), String::new());
+    loop {
+        let (report, limitation) = predict_drain(connection, cluster, arguments).await?;
+        let code = drain_exit_code(&report.sets, limitation.is_none());
+        let table = |colors| table::drain(&report, &arguments.node, output::width(), colors);
+        let is_late = arguments.timeout.is_some_and(|it| start.elapsed() >= it);
+        // Waiting does not bring a missing permission.
+        if code == 0 || !arguments.wait || is_late || limitation.is_some() {
+            output::print(&output::format(&report, arguments.output, || {
+                table(colors)
+            })?)?;
+            if let Some(limitation) = limitation {
+                output::print_stderr(&format!("warning: {limitation}"));
+            }
+            return Ok(ExitCode::from(code));
+        }
+        let text = table(Colors::default());
+        if text != shown {
+            output::print_stderr("Waiting until the drain is safe:");
+            for line in text.lines() {
+                output::print_stderr(line);
+            }
+            shown = text;
+        }
+        tokio::time::sleep(WAIT_INTERVAL).await;
+    }
+}
+
+/// Predicts the drain of the nodes of `--node`. Also says which denied list limits the result.
+async fn predict_drain(
+    connection: &Connection,
+    cluster: &Cluster,
+    arguments: &Arguments,
+) -> Result<(Report, Option<&'static str>)> {
+    let selected = &select(connection, cluster, arguments).await?;
     // A drain also evicts the sets that the user has not selected, and all of them share the free
     // capacity.
     let all_sets = fetch::sets(&cluster.client, None, "").await.ok();
@@ -153,9 +198,6 @@ async fn run_for_drain(
             .sets
             .retain(|it| selected.iter().any(|set| it.is(set)));
     }
-    output::print(&output::format(&report, arguments.output, || {
-        table::drain(&report, &arguments.node, output::width(), colors)
-    })?)?;
 
     let limitation = if all_sets.is_none() && !is_narrowed {
         Some("cannot list the sets of other namespaces, so the effect on them is unknown")
@@ -166,13 +208,7 @@ async fn run_for_drain(
     } else {
         None
     };
-    if let Some(limitation) = limitation {
-        output::print_stderr(&format!("warning: {limitation}"));
-    }
-    Ok(ExitCode::from(drain_exit_code(
-        &report.sets,
-        limitation.is_none(),
-    )))
+    Ok((report, limitation))
 }
 
 /// Returns the sets or manifests that the arguments select. Each has a namespace.

@@ -65,7 +65,7 @@ pub enum Command {
         )]
         watch: bool,
         /// Maximum time to wait, such as 90s or 10m. Unlimited if omitted or 0.
-        #[arg(long, value_parser = parse_timeout)]
+        #[arg(long, value_parser = duration::parse_timeout)]
         timeout: Option<Duration>,
     },
     /// List revisions, or show one or the difference between two.
@@ -152,15 +152,6 @@ pub async fn run(connection: &Connection, command: &Command, colors: Colors) -> 
         }
     }
     Ok(ExitCode::SUCCESS)
-}
-
-/// Parses a timeout. As in kubectl, zero means no limit.
-fn parse_timeout(text: &str) -> Result<Duration, String> {
-    let timeout = duration::parse(text)?;
-    if timeout.is_zero() {
-        return Ok(Duration::MAX);
-    }
-    Ok(timeout)
 }
 
 /// The state of a rollout, with the message to print.

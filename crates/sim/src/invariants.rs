@@ -20,6 +20,7 @@ pub mod ds;
 pub(crate) mod failure_policy;
 pub mod gang;
 pub(crate) mod last_group;
+pub(crate) mod loads;
 pub(crate) mod objects;
 pub(crate) mod ready_leaders;
 pub(crate) mod repeated_deletions;
@@ -96,6 +97,10 @@ pub enum Invariant {
     ReadyLeadersKept,
     /// A rollout or a scale-down stops the last serving group only to free capacity that is needed.
     LastGroupKept,
+    /// A group that is loading is not deleted to free its capacity.
+    LoadKept,
+    /// An old group gives up its capacity only if a group of the new revision can fit.
+    CapacityCompletesGroup,
     /// A rollout stays within `maxSurge` and keeps surge groups while it needs them. Surge
     /// evictions have the same limit, but may add one group even if `maxSurge` is 0.
     MaxSurge,

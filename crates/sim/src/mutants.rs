@@ -140,6 +140,10 @@ pub enum Mutant {
     IgnoresReadyLeaders,
     /// Lets the limits alone decide whether the last serving group stays.
     StopsTheLastGroup,
+    /// Lets a failing old role release its capacity while it is loading.
+    EndsLoads,
+    /// Assumes that any capacity of an old role completes a new group.
+    IgnoresMissingCapacity,
     /// Allows an eviction as soon as its surge eviction has begun.
     EvictsBeforeTheSurgeGroupServes,
 }
@@ -251,6 +255,17 @@ impl Mutation {
                 let children = snapshot.observations.values_mut().flatten();
                 for group in children.flat_map(|child| &mut child.groups) {
                     group.group.is_ready = true;
+                }
+            }
+            Some(EndsLoads) => {
+                let children = snapshot.observations.values_mut().flatten();
+                for group in children.flat_map(|child| &mut child.groups) {
+                    group.is_loading = false;
+                }
+            }
+            Some(IgnoresMissingCapacity) => {
+                for child in snapshot.observations.values_mut().flatten() {
+                    child.demand.missing.clear();
                 }
             }
             Some(IgnoresScalers) => {

@@ -50,6 +50,7 @@ mod generators;
 mod hash;
 pub mod incidents;
 mod limits;
+mod loads;
 mod managers;
 mod min_ready;
 mod node_loss;
@@ -126,6 +127,7 @@ pub fn suite(name: &str) -> Vec<Scenario> {
         "reclaims" => reclaims::scenarios(),
         "combined" => combined::scenarios(),
         "defaults" => defaults::scenarios(),
+        "loads" => loads::scenarios(),
         "differential" => differential::scenarios(),
         "incidents" => incidents::scenarios(),
         "corrections" => corrections::scenarios(),

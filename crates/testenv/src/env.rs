@@ -67,6 +67,22 @@ impl TestEnv {
         Ok(env)
     }
 
+    /// Returns the environment of a cluster whose `installation` and manager the caller provides.
+    pub fn unmanaged(
+        cluster: Cluster,
+        installation: Installation,
+        manager: ManagerOptions,
+    ) -> Self {
+        Self {
+            manager_options: manager,
+            manager: Mutex::new(None),
+            installation,
+            cluster,
+            has_gang_scheduling: false,
+            _temporary: None,
+        }
+    }
+
     fn install(
         cluster: Cluster,
         cluster_options: &Options,

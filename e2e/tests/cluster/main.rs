@@ -20,6 +20,7 @@ mod e2e {
 
 mod edge_cases {
     mod ds {
+        mod claims;
         mod history;
         mod rollout;
         mod rollout_limits;

@@ -21,11 +21,13 @@ mod disruption {
     mod evictions;
     mod fleet;
     mod late_failures;
+    mod loads;
     mod pause;
     mod racks;
     mod rollbacks;
     mod shared_cause;
     mod slices;
+    mod special_drains;
     mod surge_evictions;
     mod two_at_once;
 }

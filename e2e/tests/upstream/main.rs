@@ -6,6 +6,7 @@ mod upstream {
     mod comparison;
     mod crds;
     mod declared;
+    mod incidents;
     mod objects;
     mod random;
     mod release;

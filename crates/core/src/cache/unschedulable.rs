@@ -57,14 +57,8 @@ impl Cache {
             let Some(lws) = pod.meta.lws_key().and_then(|key| self.lws(&key)) else {
                 continue;
             };
-            // While another revision lacks capacity, a group's time to load counts from when its
-            // last pod is scheduled.
-            // Test: `fix_waits_for_a_hang_as_long_as_for_a_load`.
-            if has_placement_changed
-                && lws.replacement_wait().is_some()
-                && self.peers_of(lws).any(|it| self.may_lack_capacity(it))
-            {
-                triggers.lws.insert(lws.key().clone());
+            if has_placement_changed && lws.starts_new_groups_first() {
+                self.trigger_waiting_peers(lws, triggers);
             }
             if pod.is_unschedulable() || self.may_lack_capacity(lws) {
                 triggers.lws.insert(lws.key().clone());
@@ -88,13 +82,17 @@ impl Cache {
         }
     }
 
-    /// Enqueues the LeaderWorkerSets of the other revisions in the DisaggregatedSet of `lws`, if
-    /// they have `waitForReplacementSeconds`. Whether they may start a replacement group for an
-    /// eviction, and whether they count as failing, depends on the state of `lws`.
+    /// Enqueues the sets in the DisaggregatedSet of `lws` whose decisions depend on it:
+    ///
+    /// - Those of other revisions with `waitForReplacementSeconds`, which may now start a
+    ///   replacement group for an eviction.
+    /// - Those of its slice that lack capacity, which may now count as failing.
+    // Test: `capacity_goes_back_if_the_fix_is_not_scheduled`.
     pub(super) fn trigger_waiting_peers(&self, lws: &Lws, triggers: &mut Triggers) {
-        let revision = lws.meta.label(ds_label::REVISION);
         for peer in self.peers_of(lws) {
-            if peer.replacement_wait().is_some() && peer.meta.label(ds_label::REVISION) != revision
+            let shares = |key| peer.meta.label(key) == lws.meta.label(key);
+            if (peer.replacement_wait().is_some() && !shares(ds_label::REVISION))
+                || (shares(ds_label::SLICE) && self.may_lack_capacity(peer))
             {
                 triggers.lws.insert(peer.key().clone());
             }

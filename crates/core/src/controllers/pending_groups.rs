@@ -11,11 +11,10 @@ use super::stored_revisions::{by_key, restore};
 use crate::cache::Cache;
 use crate::model::{Group, Lws, Pod, Revision, was_applied_after_failure};
 use crate::policies::capacity::{
-    CapacityDemand, Lack, NonServingGroup, Shortage, Shortages, has_served, has_unusable_role,
-    is_stalled,
+    Amounts, CapacityDemand, GroupRequests, Lack, NonServingGroup, Shortage, Shortages, has_served,
+    is_stalled, needs_failing_role, unusable_roles,
 };
 use crate::resources::affinity::colocation_topology;
-use crate::resources::requests::devices;
 
 /// A group that lacks nodes or quota.
 #[derive(Clone, Debug, PartialEq)]
@@ -64,10 +63,7 @@ pub struct Share {
     pub missing: u64,
 }
 
-/// The amounts that a leader and a worker request, by the name of the resource.
-pub type Amounts = BTreeMap<String, [u64; 2]>;
-
-/// The [devices] (such as GPUs) that the groups of one LeaderWorkerSet request.
+/// The devices (such as GPUs) that the groups of one LeaderWorkerSet request.
 ///
 /// The requests are read from the templates, once per revision, so that cached pods need not store
 /// them.
@@ -94,16 +90,7 @@ impl<'a> DeviceRequests<'a> {
 }
 
 fn amounts(lws: &Lws, revision: &Revision) -> Option<Amounts> {
-    let template = restore(lws, revision).ok()?.leader_worker_template;
-    let mut amounts = Amounts::new();
-    for (name, amount) in devices(template.leader_template()) {
-        amounts.insert(name, [amount, 0]);
-    }
-    for (name, amount) in devices(&template.worker_template) {
-        let [_, of_worker] = amounts.entry(name).or_default();
-        *of_worker = amount;
-    }
-    Some(amounts)
+    Some(GroupRequests::of(&restore(lws, revision).ok()?).devices)
 }
 
 /// Returns a [`PendingGroup`] for each group of `lws` that `shortages` lists as lacking nodes or
@@ -145,13 +132,11 @@ pub fn reclaimable(lws: &Lws, cache: &Cache) -> Vec<(Group, Arc<str>)> {
     {
         return Vec::new();
     }
-    let has_unusable_role = has_unusable_role(lws, cache);
+    let unusable = unusable_roles(lws, cache);
     let holders = cache
         .leaders_of(lws.key())
         .filter(|leader| cache.is_member(lws, leader))
-        .filter_map(|leader| {
-            NonServingGroup::if_unable_to_serve(leader, lws, has_unusable_role, cache)
-        })
+        .filter_map(|leader| NonServingGroup::if_unable_to_serve(leader, lws, &unusable, cache))
         .filter(|group| group.members.may_be_reclaimed(lws));
     let holders = Vec::from_iter(holders);
     if holders.is_empty() {
@@ -165,9 +150,10 @@ pub fn reclaimable(lws: &Lws, cache: &Cache) -> Vec<(Group, Arc<str>)> {
         let key = holder.members.leader.meta.label(label::REVISION);
         let own = RevisionOf::new(lws, key, cache);
         // If this group's template was applied after the waiting revision began to fail, the
-        // template may be the fix. The group then keeps its capacity until its own revision fails
-        // or the rollout stalls.
-        let may_still_start = !is_stalled && !lws.is_failing(key);
+        // template may be the fix. The group then keeps its capacity until a role of its own revision
+        // fails or the rollout stalls.
+        let may_still_start =
+            !is_stalled && !lws.is_failing(key) && !needs_failing_role(lws, cache);
         let comes_first = |other: &&WaitingRevision<'_>| {
             let revision = RevisionOf::new(other.set, &other.key, cache);
             // A returning group would release the capacity again to a revision that has served.
@@ -234,7 +220,7 @@ impl<'a> WaitingRevision<'a> {
                 key: key.to_owned(),
                 is_returning,
                 name: first.unwrap_or(set.key()).name.clone(),
-                capacity: CapacityDemand::new(&waiting, &spec.leader_worker_template, set, cache),
+                capacity: CapacityDemand::new(&waiting, &spec, set, cache),
             })
         };
         by_revision.into_iter().filter_map(observe).collect()

@@ -17,6 +17,7 @@
 mod tests;
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use lws_api::failure::FailureAction;
 use lws_api::names::label;
@@ -62,6 +63,8 @@ pub(super) enum Removal<'a> {
         /// An unready pod of the group. If only another role of the DisaggregatedSet keeps the
         /// group from serving, this is the leader.
         unready: &'a Pod,
+        /// The unready pods that make a role of the group's revision unusable.
+        other_roles: &'a [Arc<Pod>],
         /// The name of the leader or set that waits for the capacity.
         waiting: &'a str,
     },
@@ -272,10 +275,17 @@ impl Removal<'_> {
                 }),
                 failure: None,
             },
-            // Verify the unready pod, because it may have become ready since it was cached.
+            // Verify the unready pods, because they may have become ready since they were cached.
             // Test: `group_that_cannot_serve_is_deleted_to_reclaim_its_capacity`.
-            Self::ReclaimNonServing { unready, .. } => Rule {
-                guards: vec![Guard::SetUnchanged, Guard::PodUnchanged(unready)],
+            Self::ReclaimNonServing {
+                unready,
+                other_roles,
+                ..
+            } => Rule {
+                guards: [Guard::SetUnchanged, Guard::PodUnchanged(unready)]
+                    .into_iter()
+                    .chain(other_roles.iter().map(|pod| Guard::PodUnchanged(pod)))
+                    .collect(),
                 deletion: Deletion::WithWorkers,
                 reason: Reason::GroupReclaimed,
                 counted_as: Some(Recreation::ForCompetitor.into()),

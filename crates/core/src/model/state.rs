@@ -57,7 +57,7 @@
 //! | ControllerRevision | `placement-recorded` | [`records_placement`] | LWS | LWS, group | Does not trust the revision to include the set's `placementPolicy` |
 //! | ControllerRevision | `change-cause` | [`Revision::change_cause`](super::Revision::change_cause) | LWS, DS | LWS, DS, plugin | Shows no description for the revision |
 //! | Claim | `delete-when-scaled` | [`is_deleted_when_scaled`] | LWS | LWS, DS | Keeps the volume claim when the set is scaled down |
-//! | Claim | `delete-when-replaced` | [`is_deleted_when_replaced`] | LWS | DS | Keeps the volume claim after later rollouts |
+//! | Claim | `delete-when-replaced` | [`is_deleted_when_replaced`] | LWS | DS | Keeps the volume claim when its revision is replaced |
 //! | Claim | `template-labeled` | [`is_template_labeled`] | LWS | LWS | Copies the labels of the volume claim template to the claim |
 //! | LeaderWorkerSet | `group-restart-counts` | [`RestartCounts`] | group, LWS | group, LWS, plugin | If missing, counts 0 restarts. If invalid, reports an error, and recreates no group while `maxGroupRestarts` or `restartBackoff` is set |
 //! | LeaderWorkerSet | `group-restart-charged-leaders` | [`RestartCounts`] | group, LWS | group | May count one restart twice |

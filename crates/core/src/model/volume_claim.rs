@@ -91,13 +91,22 @@ impl RetentionPolicy {
         })
     }
 
-    /// Returns the current policy of a role, or `None` if the role was removed.
+    /// Returns the current policy of a role. A role that was removed may have been renamed, so its
+    /// policy is `Retain` if another role retains its claims, and otherwise `None`.
+    // Test: `claims_of_a_renamed_role_follow_a_change_to_retain`.
     pub(crate) fn for_role(ds: &Ds, name: &str) -> Option<Self> {
-        let role = ds.spec.roles.iter().find(|role| role.name == name)?;
-        role.spec.as_ref().map(Self::new)
+        if let Some(role) = ds.spec.roles.iter().find(|role| role.name == name) {
+            return role.spec.as_ref().map(Self::new);
+        }
+        let mut specs = ds.spec.roles.iter().filter_map(|role| role.spec.as_ref());
+        let retains = |spec: &LeaderWorkerSetSpec| {
+            !spec.leader_worker_template.claim_templates().is_empty()
+                && !Self::new(spec).when_deleted
+        };
+        specs.any(retains).then(Self::default)
     }
 
-    /// Returns the current policy of the role that `child` runs, or `None` if the role was removed.
+    /// Returns the current policy of the role that `child` runs.
     pub(crate) fn for_child(ds: &Ds, child: &Lws) -> Option<Self> {
         Self::for_role(ds, child.meta.label(ds_label::ROLE))
     }

@@ -7,6 +7,7 @@
 //! | Does this role wait without any scheduled group? | [`UnscheduledRole`] |
 //! | Which nodes could a pod use, and who else needs them? | [`Pool`] |
 //! | Which groups occupy capacity, but do not serve? | [`NonServingGroup`] |
+//! | Would their capacity be enough for a waiting group? | [`completes`] |
 //! | Does the old revision have priority over the new one? | [`StableRevision`], [`has_unusable_role`] |
 //! | Must a failing revision release its capacity, because nothing serves? | [`FailedRevision`] |
 //!
@@ -16,6 +17,7 @@
 //! lws does not reserve a failed group's nodes for its replacement, because one tenant could then
 //! block the nodes of another. Pod priority solves most of that problem.
 
+mod amounts;
 pub(crate) mod node_pool;
 mod outage;
 mod pool;
@@ -25,16 +27,16 @@ mod stable;
 
 use std::time::Duration;
 
+pub(crate) use self::amounts::PODS;
+pub use self::amounts::{Amounts, GroupRequests};
 pub use self::outage::FailedRevision;
-pub(crate) use self::outage::{
-    copy_of, new_revision_waits_during_outage, old_revision_keeps_nodes_until, serving_copies,
-};
+pub(crate) use self::outage::{copy_of, lacks_released_capacity, serving_copies};
 pub use self::pool::{Pool, competing_peers, selects_no_node};
-pub use self::precedence::{CapacityDemand, NonServingGroup, cannot_serve};
+pub use self::precedence::{CapacityDemand, NonServingGroup, cannot_serve, completes};
 pub use self::shortage::{Lack, Shortage, Shortages, UnscheduledRole};
 pub use self::stable::{
     StableRevision, follows_failure_of, has_served, has_unusable_role, is_stalled,
-    old_group_lacks_capacity_at, protects_old_groups,
+    needs_failing_role, protects_old_groups, unusable_roles,
 };
 
 /// How long lws waits for the scheduler to use free capacity. By default, kube-scheduler retries a

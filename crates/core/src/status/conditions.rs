@@ -147,8 +147,6 @@ pub(crate) fn has_been_available(conditions: &[Condition]) -> bool {
     availability(conditions).is_some()
 }
 
-/// The reason of [`PODS_FAILING`] for a revision whose groups run, but do not become ready.
-pub(crate) const NOT_READY_IN_TIME: &str = "NotReadyInTime";
 /// The advice to the user if a failing old revision keeps the capacity that the new one waits for.
 pub(crate) const RESTART_TO_REPLACE: &str = "The old revision is failing, and keeps its capacity; \
     if the new template repairs it, run `kubectl lws rollout restart`";

@@ -189,7 +189,10 @@ fn record_patch(record: &StatusRecord) -> Value {
         "availabilityTime": record.availability_time,
         "writeFailure": record.write_failure,
         "overQuotaTime": record.over_quota_time,
+        "unscheduledTime": record.unscheduled_time,
         "surgeEviction": record.surge_eviction,
+        "finishedRevisions": non_empty(&record.finished_revisions),
+        "servedRevisions": non_empty(&record.served_revisions),
     })
 }
 

@@ -86,6 +86,20 @@ pub(crate) fn since(holds: bool, stored: Option<&Time>, now: Timestamp) -> Optio
     holds.then(|| stored.cloned().unwrap_or(Time(now)))
 }
 
+/// Returns the last two revisions with some property. `latest` is a revision that has it now.
+pub(crate) fn last_two(latest: Option<&str>, stored: &[String]) -> Vec<String> {
+    let earlier = stored
+        .iter()
+        .map(String::as_str)
+        .filter(|it| Some(*it) != latest);
+    latest
+        .into_iter()
+        .chain(earlier)
+        .take(2)
+        .map(str::to_owned)
+        .collect()
+}
+
 /// Classifies the write that a set reports as failed.
 pub(crate) fn write_failure(failure: &ConditionDetail) -> WriteFailure {
     match failure.reason.as_str() {

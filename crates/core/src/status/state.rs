@@ -8,9 +8,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use strum::{EnumString, IntoStaticStr};
 
 use super::conditions::{
-    AVAILABLE, ConditionDetail, NODE_LOST, NOT_READY_IN_TIME, PAUSED, PODS_FAILING, PODS_STUCK,
-    RECONCILING, REPLACEMENT_BLOCKED, REPLICA_FAILURE, STALLED, SURGE_EVICTION, availability,
-    find_true, put,
+    AVAILABLE, ConditionDetail, NODE_LOST, PAUSED, PODS_FAILING, PODS_STUCK, RECONCILING,
+    REPLACEMENT_BLOCKED, REPLICA_FAILURE, STALLED, SURGE_EVICTION, availability, find_true, put,
 };
 use super::message::{with_detail, with_effect};
 use super::progress::DEADLINE_EXCEEDED;
@@ -150,9 +149,7 @@ impl SetFacts<'_> {
         // a pod that the set no longer needs.
         if find(AVAILABLE).is_some() && !self.awaits_returning_group {
             None
-        } else if let Some(failing) = find(PODS_FAILING)
-            && failing.reason != NOT_READY_IN_TIME
-        {
+        } else if let Some(failing) = find(PODS_FAILING) {
             let state = failing.reason.parse().unwrap_or(SetState::ContainerError);
             Some((state, failing.message.clone()))
         } else if self.is_node_lost

@@ -134,6 +134,7 @@ pub struct SliceModel {
     pub has_queued_group: bool,
     pub has_role_awaiting_scheduler: bool,
     pub has_newly_unready_group: bool,
+    pub protects_load: bool,
     /// The role whose replicas come from a scaler.
     external: Option<usize>,
     has_target: bool,
@@ -161,6 +162,7 @@ impl SliceModel {
             has_queued_group: false,
             has_role_awaiting_scheduler: false,
             has_newly_unready_group: false,
+            protects_load: false,
             external: None,
             has_target: false,
         }
@@ -300,6 +302,7 @@ impl SliceModel {
             has_queued_group: self.has_queued_group,
             has_role_awaiting_scheduler: self.has_role_awaiting_scheduler,
             has_newly_unready_group: self.has_newly_unready_group,
+            protects_load: self.protects_load,
         };
         if let (Some(index), ScaleDownPolicy::Deferred) = (self.external, self.policy) {
             let old_replicas = rollout.old_replicas(index);

@@ -1,6 +1,7 @@
 //! The part of a set that scales on its own: a role, a sub-role or a whole LeaderWorkerSet.
 
-use lws_api::leaderworkerset::LeaderWorkerSetSpec;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSetSpec};
 use lws_api::names::{GROUP_READY, annotation};
 use lws_api::template::PodTemplate;
 use lws_core::admission::set::lws::{KUEUE_PARENT, KUEUE_QUEUE};
@@ -8,11 +9,13 @@ use lws_core::controllers::disaggregatedset::targets::RoleLimits;
 use lws_core::model::IgnoredContainers;
 use lws_core::model::json::{list_at, raw};
 use lws_core::model::numbers::{count, unsigned};
+use lws_core::model::{Meta, Service};
 use lws_core::resources::group_size;
+use serde::Deserialize;
 use serde_json::Value;
 
 use super::group::Group;
-use crate::object::{annotation_of, label_of, node_of};
+use crate::object::{annotation_of, label_of, namespace_of, node_of};
 use crate::resources::requests_of;
 
 /// The label that has the name of a node.
@@ -40,6 +43,8 @@ pub(crate) struct Unit<'a> {
     pub has_own_limits: bool,
     /// Whether Kueue admits the groups.
     pub is_queued: bool,
+    /// Whether a Service selects a single group, which then gets no surge group.
+    pub has_own_service: bool,
     pub groups: Vec<Group<'a>>,
     /// A running leader pod if the set [is applied](Subject::is_applied), or else the leader
     /// template.
@@ -80,6 +85,7 @@ impl<'a> Unit<'a> {
             has_own_limits: false,
             is_queued: annotation_of(&leader, KUEUE_PARENT).is_some()
                 || !label_of(&leader, KUEUE_QUEUE).is_empty(),
+            has_own_service: false,
             spec,
             groups,
             leader,
@@ -137,7 +143,23 @@ impl<'a> Unit<'a> {
 
     /// Returns whether `waitForReplacementSeconds` would have an effect.
     pub fn supports_surge_eviction(&self) -> bool {
-        self.spec.leader_worker_template.recreates_groups() && !self.is_queued && !self.is_sub_role
+        self.spec.leader_worker_template.recreates_groups()
+            && !self.is_queued
+            && !self.is_sub_role
+            && !self.has_own_service
+    }
+
+    pub fn is_ordinal(&self) -> bool {
+        self.spec.group_identity() == GroupIdentity::Ordinal
+    }
+
+    /// Returns whether `service` selects one of the running groups, and no other.
+    pub(super) fn has_group_selected_by(&self, service: &Service) -> bool {
+        let leaders = self.groups.iter().map(|it| it.leader);
+        let mut leaders = leaders
+            .filter(|it| self.is_ordinal() && namespace_of(it) == &*service.meta.key.namespace)
+            .flat_map(|it| ObjectMeta::deserialize(&it["metadata"]));
+        leaders.any(|it| service.selects_only_group_of(&Meta::all(&it), &self.spec))
     }
 
     /// Returns whether the role needs an extra group to keep serving during a rollout. That is the

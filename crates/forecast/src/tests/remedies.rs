@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::iter::zip;
 
 use super::*;
-use crate::{CapacityCondition, PolicyChange};
+use crate::{CapacityCondition, Note, PolicyChange};
 
 /// A set and its cluster, in a form that a remedy can change.
 #[derive(Clone, Debug)]
@@ -154,4 +154,59 @@ fn each_remedy_improves_an_outcome_and_worsens_none() {
     }
     assert!(failures.is_empty(), "{}", failures.join("\n"));
     assert_eq!(applied.len(), 7, "{applied:?}");
+}
+
+#[test]
+fn ordinal_set_under_karpenter_is_advised_no_wait() {
+    for (identity, is_managed, expected) in [
+        ("Ordinal", false, true),
+        ("Ordinal", true, false),
+        ("Hash", true, true),
+    ] {
+        let mut fixture = Fixture::lws(&format!("groupIdentity: {identity}")).with_nodes(2, "");
+        for node in fixture.nodes().iter_mut().filter(|_| is_managed) {
+            node["metadata"]["labels"]["karpenter.sh/nodepool"] = json!("gpus");
+        }
+        let forecast = fixture.forecast();
+        let mut advised = forecast.remedies.iter().filter_map(Remedy::overrides);
+        let has_wait = advised.any(|it| it.contains("waitForReplacementSeconds"));
+        assert_eq!(has_wait, expected, "{identity} {is_managed}");
+        assert_eq!(
+            forecast.notes.contains(&Note::OrdinalUnderKarpenter),
+            !expected
+        );
+    }
+}
+
+#[test]
+fn startup_deadline_far_above_the_load_gets_a_note_on_a_full_cluster() {
+    for (deadline, free_nodes, expected) in [(3600, 0, true), (1200, 0, false), (3600, 2, false)] {
+        let policy = format!("{SURGE}, failurePolicy: {{startupDeadlineSeconds: {deadline}}}");
+        let notes = Fixture::lws(&policy)
+            .with_nodes(free_nodes, "")
+            .forecast()
+            .notes;
+        let has_note = notes.contains(&Note::LongStartupDeadline { load_seconds: LOAD });
+        assert_eq!(has_note, expected, "{deadline} {free_nodes}");
+    }
+}
+
+#[test]
+fn group_that_a_service_selects_gets_no_surge_group() {
+    for (selector, expected) in [
+        (json!({label::NAME: "llm"}), false),
+        (json!({label::NAME: "llm", label::GROUP_INDEX: "0"}), true),
+        (
+            json!({label::NAME: "other", label::GROUP_INDEX: "0"}),
+            false,
+        ),
+    ] {
+        let mut fixture = Fixture::lws(WAIT).with_nodes(2, "");
+        let metadata = json!({"name": "api", "namespace": "ns"});
+        let service = json!({"metadata": metadata, "spec": {"selector": selector}});
+        fixture.cluster.services.push(service);
+        let notes = fixture.forecast().notes;
+        let has_note = notes.contains(&Note::NoSurgeGroupForSelectedGroup);
+        assert_eq!(has_note, expected, "{selector}");
+    }
 }

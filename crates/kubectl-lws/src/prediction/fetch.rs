@@ -10,7 +10,7 @@ use futures::future::try_join;
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{
-    Node, PersistentVolume, PersistentVolumeClaim, Pod, ResourceQuota,
+    Node, PersistentVolume, PersistentVolumeClaim, Pod, ResourceQuota, Service,
 };
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::api::resource::v1::DeviceClass;
@@ -118,7 +118,7 @@ pub async fn read(client: &Client, sets: &[Manifest], patience: Patience) -> Res
         lister.for_each::<Pod>(None, all().fields(UNFINISHED), |pod| cluster.add_pod(pod)),
     );
     let of_leaders = format!("{},!{}", label::NAME, label::GROUP_INDEX);
-    let (manager, whole_cluster, quotas, budgets, claims, volumes, classes, leaders) = futures::join!(
+    let (manager, whole_cluster, quotas, budgets, claims, volumes, classes, leaders, services) = futures::join!(
         manager(client),
         whole_cluster,
         lister.list::<ResourceQuota>(namespace, all()),
@@ -127,6 +127,7 @@ pub async fn read(client: &Client, sets: &[Manifest], patience: Patience) -> Res
         lister.list::<PersistentVolume>(None, all()),
         lister.list::<DeviceClass>(None, all()),
         lister.list::<StatefulSet>(None, all().labels(&of_leaders)),
+        lister.list::<Service>(namespace, all()),
     );
     if let Ok((nodes, ())) = whole_cluster {
         cluster.nodes = Some(nodes);
@@ -149,6 +150,7 @@ pub async fn read(client: &Client, sets: &[Manifest], patience: Patience) -> Res
         volumes: volumes.unwrap_or_default(),
         device_classes: classes.unwrap_or_default(),
         leader_stateful_sets: leaders.unwrap_or_default(),
+        services: services.unwrap_or_default(),
         ..cluster
     };
     Ok(Reading { manager, cluster })

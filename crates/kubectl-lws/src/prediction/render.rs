@@ -281,6 +281,18 @@ fn note(note: Note, forecast: &Forecast) -> String {
         Note::NoSurgeGroupWithoutRestarts => format!("{no_surge_group} restartPolicy is None."),
         Note::NoSurgeGroupUnderKueue => format!("{no_surge_group} Kueue admits the groups."),
         Note::NoSurgeGroupForSubRoles => format!("{no_surge_group} a role has sub-roles."),
+        Note::NoSurgeGroupForSelectedGroup => {
+            format!("{no_surge_group} a Service selects a single group.")
+        }
+        Note::OrdinalUnderKarpenter => String::from(
+            "Under Karpenter, use waitForReplacementSeconds only with groupIdentity: Hash, or \
+             consolidation moves the same group again and again.",
+        ),
+        Note::LongStartupDeadline { load_seconds } => format!(
+            "A start that hangs keeps its nodes until startupDeadlineSeconds. The groups loaded in \
+             {}, so set that deadline to about twice the load on a new node.",
+            age(load_seconds)
+        ),
         Note::TemplateNamesGroup => String::from(
             "The template names a pod of group 0, so no second group can start. Use \
              $(LWS_LEADER_ADDRESS) instead, and look again.",

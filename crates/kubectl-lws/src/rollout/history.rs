@@ -2,7 +2,7 @@
 
 mod fetch;
 
-use anyhow::{Context, Result, anyhow};
+use anyhow::{Context, Result, anyhow, bail};
 use kube::api::Patch;
 use serde::Serialize;
 use serde_json::Value;
@@ -61,6 +61,9 @@ struct Entry {
     hash: String,
     is_current: bool,
     is_in_use: bool,
+    /// Whether this is the latest revision, other than the current one, whose rollout has finished.
+    #[serde(skip)]
+    is_previous: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     change_cause: Option<String>,
     /// The pod templates and related fields, or an error if the stored data is unusable.
@@ -87,7 +90,8 @@ pub async fn run(cluster: &Cluster, arguments: &Arguments, colors: Colors) -> Re
 }
 
 impl History {
-    /// Plans a rollback to revision `number`, or to the previous revision if it is 0.
+    /// Plans a rollback to revision `number`, or if it is 0, to the latest other revision whose
+    /// rollout has finished.
     pub fn undo(&self, number: i64) -> Result<Update> {
         let entry = self.undo_target(number)?;
         let number = entry.revision;
@@ -134,10 +138,17 @@ impl History {
         if number != 0 {
             return self.find(number);
         }
-        self.entries
-            .iter()
-            .rfind(|entry| !entry.is_current)
-            .with_context(|| format!("there is no previous revision; {LIMIT_HINT}"))
+        if self.entries.iter().all(|entry| entry.is_current) {
+            bail!("there is no previous revision; {LIMIT_HINT}");
+        }
+        // The revision before the current one may be the very one that the user has rejected.
+        self.entries.iter().rfind(|entry| entry.is_previous).with_context(|| {
+            let revisions = Vec::from_iter(self.entries.iter().map(|it| it.revision));
+            format!(
+                "no other revision is known to have finished its rollout; compare the revisions \
+                 {revisions:?} with `rollout history`, and choose one with --to-revision"
+            )
+        })
     }
 
     fn find(&self, number: i64) -> Result<&Entry> {
@@ -253,6 +264,7 @@ mod tests {
             hash: format!("h{number}"),
             is_current: number == current,
             is_in_use: number > 1,
+            is_previous: Some(&number) == numbers.iter().rfind(|it| **it != current),
             change_cause: (number == 1).then(|| "first".to_owned()),
             templates: Ok(templates(number)),
             undo: Ok(Patch::Merge(number.into())),
@@ -280,6 +292,23 @@ mod tests {
                 expected.map(|number| Patch::Merge(json!(number)))
             );
         }
+    }
+
+    #[test]
+    fn undo_skips_a_revision_that_never_finished_its_rollout() {
+        let mut history = history(&[1, 2, 3], 3);
+        history.entries[1].is_previous = false;
+        let error = history.undo(0).unwrap_err().to_string();
+        assert!(error.contains("[1, 2, 3]") && error.contains("--to-revision"));
+        history.entries[0].is_previous = true;
+        assert_eq!(
+            history.undo(0).unwrap().summary,
+            "rolled back to revision 1"
+        );
+        assert_eq!(
+            history.undo(2).unwrap().summary,
+            "rolled back to revision 2"
+        );
     }
 
     #[test]

@@ -219,11 +219,11 @@ fn restart_keeps_the_fields_of_a_role_that_the_plugin_does_not_know() {
 
 #[test]
 fn parses_timeouts() {
-    assert_eq!(parse_timeout("90s"), Ok(Duration::from_secs(90)));
-    assert_eq!(parse_timeout("10m"), Ok(Duration::from_secs(600)));
-    assert_eq!(parse_timeout("0"), Ok(Duration::MAX));
-    assert_eq!(parse_timeout("0s"), Ok(Duration::MAX));
-    assert!(parse_timeout("-1s").is_err() && parse_timeout("soon").is_err());
+    assert_eq!(duration::parse_timeout("90s"), Ok(Duration::from_secs(90)));
+    assert_eq!(duration::parse_timeout("10m"), Ok(Duration::from_secs(600)));
+    assert_eq!(duration::parse_timeout("0"), Ok(Duration::MAX));
+    assert_eq!(duration::parse_timeout("0s"), Ok(Duration::MAX));
+    assert!(duration::parse_timeout("-1s").is_err() && duration::parse_timeout("soon").is_err());
 }
 
 #[test]

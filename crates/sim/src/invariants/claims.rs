@@ -4,6 +4,8 @@
 //! claims of a DisaggregatedSet role, that is the DisaggregatedSet. A deletion after a rollout also
 //! needs the policy of the old child.
 
+use std::collections::BTreeMap;
+
 use lws_api::names::{annotation as annotations, ds_label, label as labels};
 use serde_json::Value;
 
@@ -63,7 +65,7 @@ pub(super) fn check_deletion(store: &Store, commit: &Commit) -> Result<(), Viola
                 is_replaced(store, child, spec)
                     || (policy["whenDeleted"] == "Delete"
                         && is_annotated
-                        && is_abandoned(store, child))
+                        && is_obsolete(store, child, spec))
             });
     }
     if is_allowed {
@@ -76,8 +78,7 @@ pub(super) fn check_deletion(store: &Store, commit: &Commit) -> Result<(), Viola
 }
 
 /// Returns whether another revision in the child's slice has all the ready groups that `spec` asks
-/// for, with its image. Also, both rules must be `Delete` in `child` and in `spec`, or `whenDeleted`
-/// is and an earlier rollout has removed the child.
+/// for, with its image. Also, both rules must be `Delete` in `child` and in `spec`.
 fn is_replaced(store: &Store, child: &Value, spec: &Value) -> bool {
     let always_deletes = |spec: &Value| {
         let policy = &spec["leaderWorkerTemplate"]["persistentVolumeClaimRetentionPolicy"];
@@ -92,35 +93,47 @@ fn is_replaced(store: &Store, child: &Value, spec: &Value) -> bool {
             && is_same(ds_label::SLICE)
             && !is_same(ds_label::REVISION)
     });
-    let policy = &spec["leaderWorkerTemplate"]["persistentVolumeClaimRetentionPolicy"];
-    let mut children = store.list(Kind::LeaderWorkerSet);
-    let is_removed = children.all(|(_, it)| it["metadata"]["name"] != child["metadata"]["name"]);
-    ((always_deletes(&child["spec"]) && always_deletes(spec))
-        || (is_removed && policy["whenDeleted"] == "Delete"))
+    always_deletes(&child["spec"])
+        && always_deletes(spec)
         && ready_leaders.count() as i64 >= number(spec, "/replicas")
 }
 
-/// Returns whether `child` has no replicas, and a role of its revision has never had a serving
-/// leader, while another revision has had one.
-fn is_abandoned(store: &Store, child: &Value) -> bool {
-    let children = || store.list(Kind::LeaderWorkerSet).map(|(_, it)| &**it);
+/// Returns whether the revision of `child` has no groups, and is neither that of `spec` nor the
+/// latest other one that has served. A revision has served if all its roles have.
+fn is_obsolete(store: &Store, child: &Value, spec: &Value) -> bool {
     let revision = label(child, ds_label::REVISION);
-    let has_served = |role: &Value| {
-        let mut log = store
-            .log()
-            .iter()
-            .skip_while(|it| uid(&it.object) != uid(role));
-        log.any(|it| {
-            it.key.kind == Kind::Pod
-                && is_leader(&it.object)
-                && is_serving(&it.object)
-                && role["metadata"]["name"] == label(&it.object, labels::NAME)
-        })
+    let container = |spec: &Value| {
+        let container = &spec["leaderWorkerTemplate"]["workerTemplate"]["spec"]["containers"][0];
+        [container["name"].clone(), container["image"].clone()]
     };
-    children().any(|it| {
-        it["metadata"]["name"] == child["metadata"]["name"] && number(it, "/spec/replicas") == 0
-    }) && children().any(|it| label(it, ds_label::REVISION) == revision && !has_served(it))
-        && children().any(|it| label(it, ds_label::REVISION) != revision && has_served(it))
+    let has_groups = store.list(Kind::LeaderWorkerSet).any(|(_, it)| {
+        label(it, ds_label::REVISION) == revision && number(it, "/spec/replicas") > 0
+    });
+    // Maps each role of each revision to when one of its leaders last became ready.
+    let mut served: BTreeMap<&str, BTreeMap<&str, Option<u64>>> = BTreeMap::new();
+    for entry in store.log().iter() {
+        let (object, role) = (&*entry.object, label(&entry.object, ds_label::ROLE));
+        if entry.key.kind == Kind::LeaderWorkerSet && container(&object["spec"]) != container(spec)
+        {
+            let roles = served.entry(label(object, ds_label::REVISION)).or_default();
+            roles.entry(role).or_default();
+        } else if entry.key.kind == Kind::Pod
+            && is_leader(object)
+            && is_serving(object)
+            && !entry.before.as_deref().is_some_and(is_serving)
+            && let Some(roles) = served.get_mut(label(object, ds_label::REVISION))
+        {
+            roles.insert(role, Some(entry.version));
+        }
+    }
+    let since = |roles: &BTreeMap<&str, Option<u64>>| roles.values().copied().min().flatten();
+    let latest = served
+        .iter()
+        .filter_map(|(key, roles)| Some((since(roles)?, *key)))
+        .max();
+    !has_groups
+        && container(&child["spec"]) != container(spec)
+        && latest.is_none_or(|it| it.1 != revision)
 }
 
 fn role_spec<'a>(ds: &'a Value, name: &str) -> &'a Value {

@@ -256,37 +256,6 @@ fn groups_that_serve_nothing() -> Vec<Scenario> {
             experiment.has_quota = seed % 8 >= 4;
             serves_after_at_most(DEADLINE + seconds_to_take_over(&experiment), experiment)
         }),
-        scenario("fix_waits_for_a_hang_as_long_as_for_a_load", |seed| {
-            let mut experiment = fails_at_every_start(seed, ImageFault::Hangs);
-            // The fix comes soon after the hang began, or for some seeds waits before it.
-            experiment.events[2].0 = 10 + 7 * seed;
-            if seed % 16 >= 8 {
-                experiment.events.swap(1, 2);
-            }
-            experiment.has_quota = seed % 8 >= 4;
-            let wait = experiment.wait().unwrap();
-            serves_after_at_most(wait + seconds_to_take_over(&experiment), experiment)
-        }),
-        // Both revisions look hung, and must not keep taking each other's capacity.
-        scenario("load_that_outlasts_the_wait_finishes", |seed| {
-            const SHORT_WAIT: u64 = LOAD_SECONDS / 2;
-            let replicas: &[i64] = if seed % 4 < 2 { &[1] } else { &[1, 1] };
-            let mut events = [(10, Rollout("v2")), (30, CrashOn(0))];
-            if seed % 16 >= 8 {
-                events.reverse();
-            }
-            let mut experiment = recommended(plain(seed, replicas, 0, &events));
-            experiment.policies["disruptionPolicy"]["waitForReplacementSeconds"] =
-                json!(SHORT_WAIT);
-            experiment.warm_load_seconds = LOAD_SECONDS;
-            experiment.has_quota = seed % 8 >= 4;
-            experiment.with_policies().check(move |world: &World| {
-                let outcome = Outcome::of(world, &experiment);
-                ensure(!outcome.ends_down, "the model stays down")?;
-                let limit = 2 * SHORT_WAIT + seconds_to_take_over(&experiment);
-                at_most("seconds down", outcome.down_seconds, limit)
-            })
-        }),
         scenario("old_role_gets_its_nodes_back_without_policies", |seed| {
             let (replicas, image) = [([1, 1], "v2"), ([1, 2], MISTYPED)][seed as usize / 2 % 2];
             let events = [(10, Rollout(image)), (100 + 17 * seed, CrashOn(0))];
@@ -322,13 +291,6 @@ fn groups_that_serve_nothing() -> Vec<Scenario> {
                     at_most("seconds down", down, outage + 2 * LOAD_SECONDS)
                 })
             },
-        ),
-        scenario("old_image_returns_while_the_fix_lacks_its_image", |seed| {
-            neither_image_can_be_pulled("v1", seed)
-        }),
-        scenario(
-            "new_image_appears_while_the_old_one_stays_missing",
-            |seed| neither_image_can_be_pulled("v2", seed),
         ),
         scenario("old_revision_is_tried_again_if_the_fix_fails_too", |seed| {
             let mut experiment = fails_at_every_start(seed, ImageFault::Crashes);
@@ -408,35 +370,6 @@ fn old_revision_fails_after(seconds: u64, seed: u64) -> Case {
     }
     // The old group first fails two starts, of half a load each.
     serves_after_at_most(LOAD_SECONDS + seconds_to_take_over(&experiment), experiment)
-}
-
-/// The old and the new image are both missing, until `returning` can be pulled. The user applies
-/// the new template after the old group has failed, or for some seeds before. Of two roles, one
-/// crashes or both do.
-fn neither_image_can_be_pulled(returning: &'static str, seed: u64) -> Case {
-    let replicas: &[i64] = if seed % 4 < 2 { &[1] } else { &[1, 1] };
-    let missing = |image| (0, Image(image, Some(ImageFault::Unpullable)));
-    let mut crashes = vec![(100, CrashOn(0))];
-    if replicas.len() > 1 && seed.is_multiple_of(3) {
-        crashes.push((1, Crash(0, 0)));
-    }
-    let changes = match seed % 16 {
-        0..8 => [crashes, vec![(100, Rollout("v2"))]],
-        _ => [vec![(10, Rollout("v2"))], crashes],
-    };
-    let outage = 100 + 97 * seed;
-    let mut events = vec![missing("v1"), missing("v2")];
-    events.extend(changes.concat());
-    events.push((outage, Image(returning, None)));
-    let mut experiment = recommended(plain(seed, replicas, 0, &events));
-    experiment.has_quota = seed % 8 >= 4;
-    experiment.with_policies().check(move |world: &World| {
-        let down = Outcome::of(world, &experiment).down_seconds;
-        // The other revision's last try can last the outage before it, plus a scheduling deadline.
-        let last_try = 100 + outage + experiment.scheduling_deadline().unwrap();
-        let limit = 100 + outage + last_try + seconds_to_take_over(&experiment);
-        at_most("seconds down", down, limit)
-    })
 }
 
 fn serves_after_at_most(seconds: u64, experiment: Experiment) -> Case {

@@ -45,6 +45,10 @@ const REPAIR_SECONDS: u64 = 1_500;
 pub const NEIGHBOR: &str = "another";
 /// The image of a template whose workers select nodes that do not exist.
 pub const UNSCHEDULABLE: &str = "unschedulable";
+/// The image of a template whose groups have more pods than the cluster can hold.
+pub const OVERSIZED: &str = "oversized";
+/// The image of a template whose pods cannot share the pool, which only the scheduler can tell.
+pub const REPELLING: &str = "repelling";
 
 /// The input of one comparison. Its pods start on the same nodes in every run.
 #[derive(Clone, Debug)]
@@ -61,6 +65,8 @@ pub struct Experiment {
     /// The `size` and the `limits` of each role. A role without an entry has those above.
     pub per_role: Vec<(i64, (i64, i64))>,
     pub placement: Placement,
+    /// Whether each pod also requests 32 network devices, of which the nodes have plenty.
+    pub has_second_device: bool,
     /// The extensions that each role has, unless this is the control.
     pub policies: Value,
     /// The annotation `overrides`. Only admission reads it, so `min_rest` must cover its waits.
@@ -182,6 +188,7 @@ impl Default for Experiment {
             limits: (0, 1),
             per_role: Vec::new(),
             placement: Placement::Anywhere,
+            has_second_device: false,
             policies: json!({
                 "failurePolicy": {"startupDeadlineSeconds": 3600},
                 "disruptionPolicy": {"waitForReplacementSeconds": WAIT},
@@ -339,6 +346,16 @@ impl Experiment {
             + self.seconds_of_consecutive_drains() as u64
             + drains.sum::<u64>();
         needed.max(self.min_rest)
+    }
+
+    /// Lowers the recommended `startupDeadlineSeconds` in the annotation, if the set has one. The
+    /// forecast advises that for a cluster on which a hang can keep the nodes of another revision.
+    pub fn with_startup_deadline(mut self, seconds: u64) -> Self {
+        if let Some(text) = &mut self.overrides {
+            *text = text.replace("Seconds: 3600", &format!("Seconds: {seconds}"));
+            self.policies["failurePolicy"]["startupDeadlineSeconds"] = json!(seconds);
+        }
+        self
     }
 
     /// Returns `schedulingDeadlineSeconds`, if the set has a `capacityPolicy`.
@@ -579,6 +596,7 @@ impl Experiment {
                 setup.standalone = true;
                 setup.hash_identity = true;
                 setup.max_steps = 1_000_000;
+                setup.checks_loads = true;
                 setup.checks_ready_leaders = self.is_one_rollout();
                 setup.checks_last_group = self.is_one_rollout() && self.first_image == "v1";
                 setup.load_seconds = self.load_seconds as i64;
@@ -666,7 +684,10 @@ impl Experiment {
         if image == MISSING_ACCOUNT {
             worker["spec"]["serviceAccountName"] = json!(MISSING_ACCOUNT);
         }
-        let (size, (surge, unavailable)) = self.size_and_limits(role);
+        let (mut size, (surge, unavailable)) = self.size_and_limits(role);
+        if image == OVERSIZED {
+            size = self.pods() + self.free_pods + self.neighbor_size + 1;
+        }
         LwsSpec::new(set.replicas[role], size)
             .limits(surge, unavailable)
             .template(json!({"leaderTemplate": leader, "workerTemplate": worker}))
@@ -676,12 +697,23 @@ impl Experiment {
     }
 
     fn pod(&self, image: &str) -> Value {
-        let resources = json!({"limits": {"example.com/gpu": "1"}});
+        let mut resources = json!({"limits": {"example.com/gpu": "1"}});
+        if self.has_second_device {
+            resources["limits"]["example.com/network"] = json!("32");
+        }
         let mut pod = json!({
             "nodeSelector": {"pool": "gpu"},
             "containers": [{"name": "main", "image": image, "resources": resources}],
         });
-        if self.placement == Placement::RackAffinity {
+        if image == REPELLING {
+            let term = json!({
+                "topologyKey": "pool",
+                "labelSelector": {"matchLabels": {}},
+                "matchLabelKeys": [labels::GROUP_KEY],
+            });
+            let required = json!({"requiredDuringSchedulingIgnoredDuringExecution": [term]});
+            pod["affinity"] = json!({"podAntiAffinity": required});
+        } else if self.placement == Placement::RackAffinity {
             let term = json!({
                 "topologyKey": "rack",
                 "labelSelector": {"matchLabels": {labels::NAME: "demo"}},

@@ -164,10 +164,12 @@ fn ds_retention(when_deleted: &str, when_scaled: &str) -> Scenario {
         .named(&format!("ds_claims_{when_deleted}_{when_scaled}").to_lowercase())
 }
 
-fn ds_retention_edits() -> [Scenario; 7] {
+fn ds_retention_edits() -> [Scenario; 12] {
     let updated = || updated_ds(ds_with_claims("Delete", "Retain", 1));
     let claims = |expected| count(Kind::PersistentVolumeClaim, expected);
     let retain = json!({"spec": ds_with_claims("Retain", "Retain", 1)["spec"]});
+    let mut renamed = retain.clone();
+    renamed["spec"]["roles"][0]["name"] = json!("c");
     let lws_retain = json!({"spec": with_claims("Retain", "Retain", "1Gi").0});
     [
         updated()
@@ -217,6 +219,46 @@ fn ds_retention_edits() -> [Scenario; 7] {
             .then([EditDs(DsEdit::Rename(0, "c"))])
             .check(claims(12))
             .named("ds_claims_survive_a_role_rename"),
+        updated()
+            .then([images(BROKEN), Wait(60), images("v2")])
+            .check(claims(4))
+            .named("undo_deletes_the_claims_of_the_bad_revision"),
+        updated()
+            .then([
+                EditDs(DsEdit::AllReplicas(0)),
+                Settle,
+                images("v3"),
+                Settle,
+                images("v4"),
+            ])
+            .check(claims(4))
+            .named("updates_at_0_replicas_keep_the_claims_that_served_last"),
+        updated()
+            .then([images(BROKEN), Wait(300), Stop])
+            .check(|world: &World| {
+                let claims = objects(world, Kind::PersistentVolumeClaim);
+                let revisions = claims.map(|it| label(it, lws_api::names::label::NAME));
+                equal(
+                    "revisions with claims",
+                    BTreeSet::from_iter(revisions).len(),
+                    2,
+                )
+            })
+            .named("rollout_needs_the_claims_of_only_two_revisions"),
+        updated()
+            .then([
+                EditDs(DsEdit::Rename(0, "c")),
+                Settle,
+                Patch(ds_user::key(), renamed),
+            ])
+            .then([Settle, delete(ds_user::key())])
+            .check(claims(16))
+            .named("claims_of_a_renamed_role_follow_a_change_to_retain"),
+        Case::ds_with_real_children(ds_with_claims("Delete", "Retain", 1))
+            .with(|setup| setup.claims = true)
+            .then([Settle, images(BROKEN), Wait(60), images("v3")])
+            .check(claims(8))
+            .named("fix_deletes_the_claims_of_a_revision_that_never_served"),
     ]
 }
 

@@ -14,7 +14,8 @@ use crate::invariants::{
     Invariant, Violation, WriteContext, check_commit, check_converged, check_deletions,
 };
 use crate::invariants::{
-    capacity, compute_domains, disruption, ds, failure_policy, gang, last_group, ready_leaders,
+    capacity, compute_domains, disruption, ds, failure_policy, gang, last_group, loads,
+    ready_leaders,
 };
 use crate::replica::ManagerState;
 
@@ -32,6 +33,9 @@ impl World {
             }
             if self.setup.checks_last_group {
                 last_group::check_commit(&self.store, &commit, context)?;
+            }
+            if self.setup.checks_loads {
+                loads::check_commit(&self.store, self.setup.capacity, &commit, context)?;
             }
             if self.setup.checks_ready_leaders {
                 ready_leaders::check_commit(&self.store, &commit, context)?;

@@ -74,6 +74,9 @@ pub struct Setup {
     pub checks_ready_leaders: bool,
     /// Checks that the last serving group stays. This is valid only if no serving group fails.
     pub checks_last_group: bool,
+    /// Checks the deletions that free capacity. This is valid only if a load takes time, and the
+    /// manager's cache does not lag.
+    pub checks_loads: bool,
     /// Runs all controllers, as [`crate::Cluster`] does. Of the other invariants, only
     /// `NoRepeatedDeletion` is checked.
     pub standalone: bool,
@@ -110,6 +113,7 @@ impl Default for Setup {
             checks_starts: false,
             checks_ready_leaders: false,
             checks_last_group: false,
+            checks_loads: false,
             standalone: false,
         }
     }

@@ -36,7 +36,7 @@ mod suites {
         ds, ds_safe_rollouts, ds_scaling_policy, ds_steps, rollouts, min_ready, stopped, limits,
         full_cluster, ownership, other_writers, write_back, reclaims, avoidance, combined,
         differential, incidents, corrections, pool_upgrades, compute_domains, requests, crashes,
-        published, pairs, fleets, defaults, upgrades
+        published, pairs, fleets, defaults, loads, upgrades
     }
 
     #[test]

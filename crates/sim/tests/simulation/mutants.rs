@@ -53,6 +53,8 @@ const DETECTIONS: &[(Mutant, Invariant, &str)] = &[
     (NeverReclaims, GroupsThatFitServe, "reclaims/ordinal_leader_ready"),
     (ReclaimsWithoutChecks, JustifiedPodDeletion, "reclaims/ordinal_capacity_appears_while_the_pod_watch_stalls"),
     (StopsTheLastGroup, LastGroupKept, "defaults/scale_up_with_a_new_image"),
+    (EndsLoads, LoadKept, "loads/third_start_outlasts_an_update_that_hangs"),
+    (IgnoresMissingCapacity, CapacityCompletesGroup, "loads/missing_image_frees_nothing_for_an_update_that_does_not_fit"),
     (SkipsReclaimBackoff, NoRepeatedDeletion, "reclaims/ordinal_no_rack_fits"),
     (SkipsReclaimBackoff, NoRepeatedDeletion, "reclaims/hash_no_rack_fits"),
     (IgnoresStartOrder, StartLimit, "combined/random"),

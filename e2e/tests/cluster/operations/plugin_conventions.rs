@@ -88,7 +88,18 @@ async fn check_history_and_undo(
         wait().await?;
     }
     succeeds(ctx, "rollout history demo", "Current   app:1\n").await?;
-    fails(ctx, "rollout history demo --revision 1", "[3, 4, 5]").await
+    fails(ctx, "rollout history demo --revision 1", "[3, 4, 5]").await?;
+
+    // The user pauses a bad rollout, applies a fix, and then gives up on both.
+    succeeds(ctx, "rollout pause demo", "paused").await?;
+    for image in ["app:bad", "app:fix"] {
+        let patch = json!({"spec": manifest(image)["spec"]});
+        ctx.patch(kind, "demo", patch).await?;
+        ctx.wait_for_steady_state().await?;
+    }
+    succeeds(ctx, "rollout undo demo", "rolled back to revision 5").await?;
+    assert_eq!(spec(ctx, kind, "demo").await?, specs[0]);
+    wait().await.map(drop)
 }
 
 #[tokio::test]

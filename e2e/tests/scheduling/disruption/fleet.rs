@@ -16,7 +16,7 @@ use lws_e2e::fixtures::documents::read;
 use lws_e2e::fixtures::tutorial::Tutorial;
 use lws_e2e::{
     DsBuilder, GPU, Kind, LwsBuilder, NamespaceState, Object, RESERVED_TAINT, TestContext,
-    build_plugin, on_own_cluster_in, on_shared_cluster,
+    build_plugin, on_own_cluster_in, on_shared_cluster, standalone_pod,
 };
 use lws_testenv::{DELETE_AFTER, START_AFTER};
 use serde_json::{Value, json};
@@ -191,7 +191,7 @@ async fn walk(ctx: &TestContext) -> Result<()> {
     });
     // A drain can wait indefinitely, so the script has a time limit.
     let output = Command::new("timeout")
-        .args(["150", "bash", "-euo", "pipefail", "-c"])
+        .args(["360", "bash", "-euo", "pipefail", "-c"])
         .arg(format!("exec 2>&1\n{PROVIDER}{}", page.script))
         .current_dir(dir.path())
         .env(
@@ -212,7 +212,7 @@ async fn walk(ctx: &TestContext) -> Result<()> {
 /// The page's commands select all namespaces, so the test has its own cluster.
 #[tokio::test]
 async fn steps_of_the_guide_replace_every_node_without_an_outage() -> Result<()> {
-    let set = |name| {
+    let set = |name, groups| {
         let annotations = json!({START_AFTER: "6s", DELETE_AFTER: "1s"});
         let container =
             json!({"name": "c", "image": "nginx:1.27", "resources": {"limits": {GPU: "1"}}});
@@ -222,22 +222,39 @@ async fn steps_of_the_guide_replace_every_node_without_an_outage() -> Result<()>
             "containers": [container],
         });
         let pod = json!({"metadata": {"annotations": annotations}, "spec": spec});
-        LwsBuilder::new(name, 1, 2).pod(pod).json()
+        LwsBuilder::new(name, groups, 2).pod(pod).json()
     };
     on_own_cluster_in("team-a", "node-pool-upgrade", async |a| {
         a.in_namespace("team-b", async |b| {
-            for index in 0..4 {
+            for index in 0..6 {
                 let labels = json!({"type": "kwok", "pool": "gpu", "version": "old"});
                 a.add_node_with(&format!("old-{index}"), labels, json!({GPU: "1"}))
                     .await?;
             }
-            let starts = [Model::start(a, set("chat")), Model::start(b, set("code"))];
+            let starts = [
+                Model::start(a, set("chat", 1)),
+                Model::start(b, set("code", 2)),
+            ];
             let models = try_join_all(starts).await?;
 
-            walk(a).await.context(PAGE)?;
+            // Another team runs a job on a node of the pool, and keeps a second node empty.
+            for name in ["other-0", "other-1"] {
+                let labels = json!({"type": "kwok", "pool": "gpu", "version": "other"});
+                a.add_node(name, labels).await?;
+            }
+            let mut job = standalone_pod(json!({"name": "job"}));
+            job["spec"]["nodeName"] = json!("other-0");
+            a.in_new_namespace(async |other| {
+                let job = other.create(job).await?;
+                walk(a).await.context(PAGE)?;
+                ensure!(other.state().pod("job").uid() == job.uid());
+                Ok(())
+            })
+            .await?;
             try_join_all(models.iter().map(Model::wait_for_usual_pods)).await?;
             let versions = "get nodes -l pool=gpu -o jsonpath={.items[*].metadata.labels.version}";
-            assert_eq!(a.kubectl_line(versions).await?, "new new new new");
+            let expected = "new new new new new new other other";
+            assert_eq!(a.kubectl_line(versions).await?, expected);
             check_no_outage(&models)
         })
         .await

@@ -1,280 +1,25 @@
 //! Tests that serving groups come first, also when a fault occurs during a surge eviction or an
 //! unfinished rollout.
 //!
-//! The sets have the annotation for clusters with free capacity, with shorter times. Each node fits
-//! one pod, and a group has two. A model serves while some revision has a ready group of every
-//! role. Fixtures and terms are defined in [`lws_e2e`].
+//! Fixtures and terms are defined in [`lws_e2e::fixtures::model`].
 
-use std::cell::Cell;
 use std::collections::BTreeSet;
-use std::fmt::Debug;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use lws_api::names::{annotation, ds_label, label};
+use lws_api::names::label;
 use lws_e2e::fixtures::capacity::{NEW, OLD, is_new, pod, wait_for_bound_pods, wait_for_only};
-use lws_e2e::fixtures::starts::{Start, has_failed, has_failing_revision, run_kubelets};
-use lws_e2e::{
-    DsBuilder, Kind, LwsBuilder, NamespaceState, Object, TestContext, on_shared_cluster,
+use lws_e2e::fixtures::model::{
+    BOTH, Fault, LOAD, ONE_GROUP, RECOVERY, Roles, TWO_ROLES, WAIT, is_unschedulable, play, ready,
+    role_of,
 };
-use lws_forecast::OVERRIDES_WITH_CAPACITY;
-use lws_testenv::{DELETE_AFTER, START_AFTER};
-use serde_json::{Value, json};
+use lws_e2e::fixtures::starts::{Start, has_failed};
+use lws_e2e::{Kind, NamespaceState, Object};
+use serde_json::json;
 use tokio::time::sleep;
 
-/// The seconds that a pod loads, and that a drain waits for a replacement.
-const LOAD: u64 = 4;
-const WAIT: u64 = 30;
-/// Covers a load, the delay until lws notices a fault (the wait for a replacement, or a minute),
-/// and a reclaim.
-const RECOVERY: Duration = Duration::from_secs(120);
-
-/// The names of the roles and their groups. A single role stands for a LeaderWorkerSet.
-type Roles = &'static [(&'static str, usize)];
-const ONE_GROUP: Roles = &[("", 1)];
-const TWO_ROLES: Roles = &[("prefill", 1), ("decode", 1)];
-const BOTH: &[Roles] = &[ONE_GROUP, TWO_ROLES];
-
-#[derive(Clone, Copy, Debug)]
-enum Fault {
-    Crash,
-    /// The node stays away.
-    Drain,
-    DrainAndReturn,
-    LostNode,
-    DeletedNode,
-}
-
-struct Model<'a> {
-    ctx: &'a TestContext,
-    identity: &'static str,
-    roles: Vec<(&'static str, usize)>,
-    overrides: Value,
-    load: u64,
-    /// How pods start from now on: the old ones of the first role, and all new ones.
-    old: &'a Cell<Start>,
-    new: &'a Cell<Start>,
-}
-
-/// Runs a scenario for each set and variant, with both identities.
-async fn play<Variant: Copy + Debug>(
-    sets: &[Roles],
-    variants: &[Variant],
-    scenario: impl AsyncFn(Model<'_>, Variant) -> Result<()>,
-) -> Result<()> {
-    let mut cases = Vec::new();
-    for &roles in sets {
-        for &variant in variants {
-            cases.extend(["Ordinal", "Hash"].map(|identity| (identity, roles, variant)));
-        }
-    }
-    let recommended: Value = serde_saphyr::from_str(OVERRIDES_WITH_CAPACITY)?;
-    let run = async |ctx: &TestContext, (identity, roles, variant): (_, Roles, _)| {
-        let (old, new) = (&Cell::new(Start::Loads), &Cell::new(Start::Loads));
-        let mut overrides = recommended.clone();
-        let times = json!({
-            "failurePolicy": {"nodeLost": {"afterSeconds": 5}},
-            "disruptionPolicy": {"waitForReplacementSeconds": WAIT},
-            "capacityPolicy": {"schedulingDeadlineSeconds": 5},
-        });
-        json_patch::merge(&mut overrides, &times);
-        let start = |pod: &Object| match role_of(pod) {
-            _ if is_new(pod) => new.get(),
-            role if role == roles[0].0 => old.get(),
-            _ => Start::Loads,
-        };
-        let model = Model {
-            ctx,
-            identity,
-            roles: roles.to_vec(),
-            overrides,
-            load: LOAD,
-            old,
-            new,
-        };
-        run_kubelets(ctx, start, scenario(model, variant)).await
-    };
-    on_shared_cluster(async |ctx| ctx.for_every_case(cases.len(), cases, run).await).await
-}
-
-fn role_of(pod: &Object) -> &str {
-    pod.label(ds_label::ROLE).unwrap_or_default()
-}
-
-/// Returns the leaders of the ready groups of a role that run `image`.
-fn ready(state: &NamespaceState, role: &str, image: &str) -> Vec<Object> {
-    let pods = state.serving_groups().into_iter().flatten();
-    let leaders = pods.filter(|it| it.is_leader() && role_of(it) == role && it.image() == image);
-    leaders.cloned().collect()
-}
-
-fn is_unschedulable(pod: &Object) -> bool {
-    let scheduled = pod.condition_entry("PodScheduled");
-    scheduled.is_some_and(|it| it["reason"] == "Unschedulable")
-}
-
-impl Model<'_> {
-    fn kind(&self) -> Kind {
-        match self.roles.len() {
-            1 => Kind::Lws,
-            _ => Kind::DisaggregatedSet,
-        }
-    }
-
-    fn pods(&self) -> usize {
-        self.roles.iter().map(|(_, groups)| 2 * groups).sum()
-    }
-
-    async fn apply(&self, image: &str) -> Result<()> {
-        let times = json!({START_AFTER: format!("{}s", self.load), DELETE_AFTER: "1s"});
-        let lws = |groups: usize| {
-            LwsBuilder::new("llm", groups as i64, 2)
-                .identity(self.identity)
-                .pod(pod(self.ctx, image, 1))
-                .pod(json!({"metadata": {"annotations": times}}))
-                .pod(json!({"spec": {"terminationGracePeriodSeconds": 2}}))
-                .manual_readiness()
-                .json()
-        };
-        let add = |ds: DsBuilder, &(role, groups): &(&str, usize)| {
-            ds.role(role, json!({"spec": lws(groups)["spec"]}))
-        };
-        let mut set = match &self.roles[..] {
-            [(_, groups)] => lws(*groups),
-            roles => roles.iter().fold(DsBuilder::new("llm", &[]), add).into(),
-        };
-        set["metadata"]["annotations"] = json!({annotation::OVERRIDES: self.overrides.to_string()});
-        self.ctx.apply(set).await.map(drop)
-    }
-
-    /// Starts the old revision with `capacity` for more groups. Returns a leader of the first role.
-    async fn start(&self, capacity: usize) -> Result<Object> {
-        let ctx = self.ctx;
-        ctx.add_gpu_nodes("a", self.pods() + 2 * capacity, 1)
-            .await?;
-        self.apply(OLD).await?;
-        wait_for_only(ctx, OLD, self.pods()).await?;
-        ctx.wait_for_steady_state().await?;
-        self.old_leader(self.roles[0].0)
-    }
-
-    fn old_leader(&self, role: &str) -> Result<Object> {
-        let leader = ready(&self.ctx.state(), role, OLD).pop();
-        leader.context("no old group is ready")
-    }
-
-    /// Applies the new revision, and waits until one of its pods has `reached` a state.
-    async fn roll_out(&self, start: Start, reached: fn(&Object) -> bool) -> Result<()> {
-        self.new.set(start);
-        self.apply(NEW).await?;
-        self.wait_for_pod("the rollout has begun", |it| is_new(it) && reached(it))
-            .await
-    }
-
-    /// Waits until a pod `matches`, and gives the controllers time to see it.
-    async fn wait_for_pod(&self, text: &str, matches: impl Fn(&Object) -> bool) -> Result<()> {
-        self.wait_for(text, |state| state.versions(Kind::Pod).any(&matches))
-            .await?;
-        sleep(Duration::from_secs(3)).await;
-        Ok(())
-    }
-
-    async fn wait_for(&self, text: &str, holds: impl Fn(&NamespaceState) -> bool) -> Result<()> {
-        self.ctx.wait_for_within(RECOVERY, text, holds).await
-    }
-
-    async fn wait_for_failing_revision(&self) -> Result<()> {
-        self.wait_for("a revision is failing", has_failing_revision)
-            .await
-    }
-
-    async fn inject(&self, fault: Fault, pod: &Object) -> Result<()> {
-        match fault {
-            Fault::Crash => self.ctx.restart_container(pod.name(), "c").await,
-            Fault::Drain => self.ctx.drain_node_of(pod).await,
-            Fault::DrainAndReturn => {
-                self.ctx.drain_node_of(pod).await?;
-                self.uncordon_node_of(pod).await
-            }
-            Fault::LostNode => self.ctx.lose_node_of(pod).await,
-            Fault::DeletedNode => {
-                let node = pod.str_at("/spec/nodeName");
-                self.ctx.kubectl(&["delete", "node", node]).await.map(drop)
-            }
-        }
-    }
-
-    /// Counts the leaders of the first role that have crashed, and that lws has deleted.
-    fn crashed_leaders(&self, state: &NamespaceState) -> usize {
-        let crashed = state.versions(Kind::Pod).filter(|pod| {
-            let is_first_role = role_of(pod) == self.roles[0].0;
-            pod.is_leader() && is_first_role && has_failed(pod) && pod.is_terminating()
-        });
-        BTreeSet::from_iter(crashed.map(Object::uid)).len()
-    }
-
-    /// Causes `fault` at an old `leader`, and lets the next `starts` of its role fail. Later starts
-    /// load.
-    async fn fail_starts_after(&self, fault: Fault, leader: &Object, starts: usize) -> Result<()> {
-        let before = self.crashed_leaders(&self.ctx.state());
-        let expected = before + starts + usize::from(matches!(fault, Fault::Crash));
-        self.old.set(Start::Crashes);
-        self.inject(fault, leader).await?;
-        let have_failed = |state: &NamespaceState| self.crashed_leaders(state) >= expected;
-        self.wait_for("the starts have failed", have_failed).await?;
-        self.old.set(Start::Loads);
-        Ok(())
-    }
-
-    /// The name of the set for the plugin.
-    fn name(&self) -> &'static str {
-        match self.roles.len() {
-            1 => "lws/llm",
-            _ => "dset/llm",
-        }
-    }
-
-    async fn uncordon_node_of(&self, pod: &Object) -> Result<()> {
-        let node = pod.str_at("/spec/nodeName");
-        self.ctx.kubectl(&["uncordon", node]).await.map(drop)
-    }
-
-    fn serves(&self, state: &NamespaceState, image: &str) -> bool {
-        let mut roles = self.roles.iter();
-        roles.all(|(role, _)| !ready(state, role, image).is_empty())
-    }
-
-    /// Waits until the LeaderWorkerSet is available and serves, and all its pods have `image`.
-    async fn wait_until_available_with(&self, image: &str) -> Result<()> {
-        self.wait_for("the set is available with only the image", |state| {
-            let mut pods = state.all(Kind::Pod);
-            pods.all(|pod| pod.image() == image)
-                && self.serves(state, image)
-                && state.is_available("llm")
-        })
-        .await
-    }
-
-    /// Checks that the old revision serves without the group of `member`, and keeps serving.
-    async fn ensure_recovery(&self, member: &Object) -> Result<()> {
-        self.wait_for("the old revision serves again", |state| {
-            self.serves(state, OLD) && !state.serving_uids().contains(member.uid())
-        })
-        .await?;
-        let since = self.ctx.history_position();
-        sleep(Duration::from_secs(15)).await;
-        self.ensure_no_gap(since)
-    }
-
-    fn ensure_no_gap(&self, since: usize) -> Result<()> {
-        for &(role, _) in &self.roles {
-            let selects = |pod: &Object| role_of(pod) == role && !is_new(pod);
-            let fewest = self.ctx.state().fewest_whole_groups(since, selects);
-            ensure!(fewest > 0, "the old revision was down (role {role:?})");
-        }
-        Ok(())
-    }
-}
+/// A `startupDeadlineSeconds` for the tests in which a group hangs on the nodes that another needs.
+const STARTUP_DEADLINE: u64 = 30;
 
 /// The surge group takes the only free nodes. A load that exceeds the wait costs one outage.
 #[tokio::test]
@@ -325,7 +70,8 @@ async fn old_group_returns_while_a_bad_rollout_waits_on_a_full_pool() -> Result<
         (Start::LacksImage, Fault::DrainAndReturn),
         (Start::Hangs, Fault::Crash),
     ];
-    play(BOTH, &variants, async |model, (start, fault)| {
+    play(BOTH, &variants, async |mut model, (start, fault)| {
+        model.overrides["failurePolicy"]["startupDeadlineSeconds"] = json!(STARTUP_DEADLINE);
         let leader = model.start(0).await?;
         model.roll_out(start, is_unschedulable).await?;
         model.inject(fault, &leader).await?;
@@ -339,6 +85,7 @@ async fn old_group_returns_while_a_bad_rollout_waits_on_a_full_pool() -> Result<
 async fn old_role_that_restarts_once_is_not_retired_for_a_revision_that_hangs() -> Result<()> {
     let roles: Roles = &[("prefill", 1), ("decode", 2)];
     play(&[roles], &[()], async |mut model, ()| {
+        model.overrides["failurePolicy"]["startupDeadlineSeconds"] = json!(STARTUP_DEADLINE);
         model.overrides = json!({
             "failurePolicy": model.overrides["failurePolicy"],
             "disruptionPolicy": {},
@@ -357,7 +104,8 @@ async fn old_role_that_restarts_once_is_not_retired_for_a_revision_that_hangs() 
 #[tokio::test]
 async fn drained_group_returns_beside_a_revision_that_hangs() -> Result<()> {
     let faults = [Fault::Drain, Fault::DrainAndReturn];
-    play(BOTH, &faults, async |model, fault| {
+    play(BOTH, &faults, async |mut model, fault| {
+        model.overrides["failurePolicy"]["startupDeadlineSeconds"] = json!(STARTUP_DEADLINE);
         let leader = model.start(model.roles.len()).await?;
         model.roll_out(Start::Hangs, Object::is_leader).await?;
         wait_for_bound_pods(model.ctx, 2 * model.pods()).await?;
@@ -462,7 +210,8 @@ async fn fix_gets_the_nodes_of_a_revision_that_never_served() -> Result<()> {
 
 #[tokio::test]
 async fn fix_gets_the_nodes_of_a_group_that_hangs() -> Result<()> {
-    play(BOTH, &[()], async |model, ()| {
+    play(BOTH, &[()], async |mut model, ()| {
+        model.overrides["failurePolicy"]["startupDeadlineSeconds"] = json!(STARTUP_DEADLINE);
         let leader = model.start(0).await?;
         model.old.set(Start::Hangs);
         model.inject(Fault::Crash, &leader).await?;
@@ -474,7 +223,8 @@ async fn fix_gets_the_nodes_of_a_group_that_hangs() -> Result<()> {
     .await
 }
 
-/// The variant is the image that returns, after the new revision has failed too.
+/// The variant is the image that returns, after the new revision has failed too. The old revision
+/// keeps the nodes, so the new one needs a restart.
 #[tokio::test]
 async fn model_serves_once_either_missing_image_is_back() -> Result<()> {
     play(BOTH, &[OLD, NEW], async |model, image| {
@@ -491,7 +241,13 @@ async fn model_serves_once_either_missing_image_is_back() -> Result<()> {
             .await?;
         let start = if image == OLD { model.old } else { model.new };
         start.set(Start::Loads);
-        // The old revision's turn lasts as long as the outage before it.
+        if image == NEW {
+            let output = model
+                .ctx
+                .plugin(&["rollout", "restart", model.name()])
+                .await?;
+            ensure!(output.success, "{output:?}");
+        }
         let serves = |state: &NamespaceState| model.serves(state, image);
         model
             .ctx
@@ -526,21 +282,26 @@ async fn rollout_completes_although_an_old_node_cannot_be_reused() -> Result<()>
 /// The variant has the numbers of failed starts before the rollout, and after the drain.
 #[tokio::test]
 async fn old_group_returns_beside_a_hang_although_some_of_its_starts_fail() -> Result<()> {
-    play(BOTH, &[(1, 1), (0, 2)], async |model, (before, after)| {
-        let mut leader = model.start(0).await?;
-        if before > 0 {
+    play(
+        BOTH,
+        &[(1, 1), (0, 2)],
+        async |mut model, (before, after)| {
+            model.overrides["failurePolicy"]["startupDeadlineSeconds"] = json!(STARTUP_DEADLINE);
+            let mut leader = model.start(0).await?;
+            if before > 0 {
+                model
+                    .fail_starts_after(Fault::Crash, &leader, before)
+                    .await?;
+                model.ensure_recovery(&leader).await?;
+                leader = model.old_leader(model.roles[0].0)?;
+            }
+            model.roll_out(Start::Hangs, is_unschedulable).await?;
             model
-                .fail_starts_after(Fault::Crash, &leader, before)
+                .fail_starts_after(Fault::DrainAndReturn, &leader, after)
                 .await?;
-            model.ensure_recovery(&leader).await?;
-            leader = model.old_leader(model.roles[0].0)?;
-        }
-        model.roll_out(Start::Hangs, is_unschedulable).await?;
-        model
-            .fail_starts_after(Fault::DrainAndReturn, &leader, after)
-            .await?;
-        model.ensure_recovery(&leader).await
-    })
+            model.ensure_recovery(&leader).await
+        },
+    )
     .await
 }
 
@@ -551,7 +312,8 @@ async fn crashed_group_returns_beside_a_bad_rollout_after_old_failures() -> Resu
     play(
         &sets,
         &[Start::LacksImage, Start::Hangs],
-        async |model, start| {
+        async |mut model, start| {
+            model.overrides["failurePolicy"]["startupDeadlineSeconds"] = json!(STARTUP_DEADLINE);
             let (ctx, role) = (model.ctx, model.roles[0].0);
             let first = model.start(0).await?;
             model.fail_starts_after(Fault::Crash, &first, 2).await?;
@@ -688,8 +450,7 @@ async fn new_group_finishes_after_failed_starts_although_the_old_group_crashes()
         let loading = ctx.state().all(Kind::Pod).find(is_loading).cloned();
         let loading = loading.context("no new group is loading")?;
         model.inject(Fault::Crash, &leader).await?;
-        let serves = |state: &NamespaceState| state.serving_uids().contains(loading.uid());
-        model.wait_for("the same new group serves", serves).await
+        model.ensure_load_ends(&loading).await
     })
     .await
 }

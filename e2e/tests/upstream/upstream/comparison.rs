@@ -12,10 +12,8 @@ use super::declared::{DECLARED, Difference, SINCE_V1_0};
 use super::objects::{Field, Fields};
 use super::random::{self, NAME};
 use super::release::Release;
-use super::switching::{MANIFESTS, switch, switch_back};
+use super::switching::{INSTALL_LWS, MANIFESTS, switch, switch_back};
 use super::testbed::{Controller, Testbed, namespace_of};
-
-const INSTALL_LWS: &str = "kubectl apply --server-side -f manifests.yaml";
 
 /// Returns the seeds: `$LWS_SEEDS` in the form `FIRST..END`, or else 500.
 fn seeds() -> Result<std::ops::Range<u64>> {

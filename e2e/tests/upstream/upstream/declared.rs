@@ -202,7 +202,7 @@ pub const SINCE_V1_0: [Declared; 5] = [
     Declared {
         row: "Readiness of Hash groups",
         covers: |it| {
-            let is_ready = it.is_in("[Available]") && it.upstream.is_none();
+            let is_ready = it.is_in("[Available]") && matches!(it.upstream, None | Some("False"));
             let is_progressing = it.is_in("[Progressing]")
                 && matches!(it.upstream, Some("True" | "RolloutInProgress"));
             let has_more_ready = it.ends_with("/readyReplicas") && it.upstream < it.lws;

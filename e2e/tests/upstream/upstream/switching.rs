@@ -9,6 +9,8 @@ use serde_json::Value;
 
 use super::testbed::{Controller, Testbed, namespace_of};
 
+pub const INSTALL_LWS: &str = "kubectl apply --server-side -f manifests.yaml";
+
 /// A way to install upstream.
 #[derive(Clone, Copy)]
 pub struct Method {

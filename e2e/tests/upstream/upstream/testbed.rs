@@ -20,8 +20,8 @@ use kube::runtime::{WatchStreamExt, watcher};
 use lws_e2e::fixtures::guides::Shell;
 use lws_e2e::{Kind, Object, build_manager, build_plugin, client_config, wait_for};
 use lws_testenv::{
-    Cluster, Component, Installation, Manager, ManagerOptions, Options, TemporaryCluster, Tools,
-    name_in_checkout,
+    Cluster, Component, Installation, Manager, ManagerOptions, Options, TemporaryCluster, TestEnv,
+    Tools, name_in_checkout,
 };
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -119,11 +119,7 @@ impl Testbed {
         self.stop_manager()?;
         let previous_leader = self.leader().await?;
         let certificates = tempfile::tempdir_in(self.scratch.path())?.keep();
-        let mut options = ManagerOptions::new(&match controller {
-            Controller::Upstream => self.release.dir.join("manager"),
-            Controller::Lws => build_manager()?,
-        });
-        options.name = format!("{controller:?}-manager").to_lowercase();
+        let mut options = self.manager_options(controller)?;
         options.config = self.installed_config().await?;
         options.config["webhook"] = json!({"certDir": certificates});
         let manager = Manager::start(&self.installation, &options)?;
@@ -138,6 +134,28 @@ impl Testbed {
         .await?;
         self.manager = Some(manager);
         Ok(())
+    }
+
+    fn manager_options(&self, controller: Controller) -> Result<ManagerOptions> {
+        let mut options = ManagerOptions::new(&match controller {
+            Controller::Upstream => self.release.dir.join("manager"),
+            Controller::Lws => build_manager()?,
+        });
+        options.name = format!("{controller:?}-manager").to_lowercase();
+        Ok(options)
+    }
+
+    /// Returns the cluster for the fixtures of the other suites. `controller` must be running.
+    pub fn env(&self, controller: Controller) -> Result<TestEnv> {
+        let (cluster, manager) = (
+            Cluster::clone(&self.cluster),
+            self.manager_options(controller)?,
+        );
+        Ok(TestEnv::unmanaged(
+            cluster,
+            self.installation.clone(),
+            manager,
+        ))
     }
 
     /// Returns the installed configuration, without the addresses that the testbed chooses.

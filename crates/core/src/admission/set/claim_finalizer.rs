@@ -15,9 +15,13 @@ use crate::model::json::{list_at, raw};
 
 /// Adds the finalizer to `set` if the update from `old` stops the deletion of claims.
 pub(super) fn add(set: &mut Value, old: &Value) {
-    let mut roles = list_at(set, "/spec/roles").iter().take(MAX_ROLES);
-    let is_needed =
-        stops_deleting(set, old) || roles.any(|role| stops_deleting(role, stored_role(old, role)));
+    let roles = |set| list_at(set, "/spec/roles").iter().take(MAX_ROLES);
+    // A role that the update removes may have been renamed, so compare it with every new role.
+    let role_stops = |old: &Value| match stored_role(set, old) {
+        Value::Null => roles(set).any(|new| stops_deleting(new, old)),
+        new => stops_deleting(new, old),
+    };
+    let is_needed = stops_deleting(set, old) || roles(old).any(role_stops);
     // The claims of a child belong to its DisaggregatedSet.
     if !is_needed || controller_name(set, Kind::DisaggregatedSet).is_some() {
         return;

@@ -104,7 +104,6 @@ impl PendingSet {
     fn observe(lws: &Arc<Lws>, non_serving: Vec<(Group, Arc<str>)>, cache: &Cache) -> Self {
         let shortages = Shortages::observe(lws, cache);
         let pending = pending_groups(lws, &shortages, cache);
-        let template = &lws.spec.leader_worker_template;
         let reclaimed = reclaims::read(lws).into_iter().flat_map(|it| &it.groups);
         let partial = pending
             .iter()
@@ -127,7 +126,7 @@ impl PendingSet {
                 && lws.meta.ds_key().is_some()
                 && UnscheduledRole::of(lws, cache).is_some(),
             is_placed: placed >= desired.max(existing) && !cache.lacks_leaders(lws),
-            wanted: CapacityDemand::new(&Vec::from_iter(&shortages.groups), template, lws, cache),
+            wanted: CapacityDemand::new(&Vec::from_iter(&shortages.groups), &lws.spec, lws, cache),
             has_eviction_surge: eviction_surge_of(lws, cache) > 0 && placed >= desired,
             lws: lws.clone(),
             pending,

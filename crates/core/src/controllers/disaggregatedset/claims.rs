@@ -5,14 +5,14 @@
 //! DisaggregatedSet the owner of a child's claims. It also labels them, so that this module finds
 //! them after the child is deleted.
 //!
-//! A rollout keeps the claims of the revision that it replaces for a rollback, unless both rules are
-//! `Delete`. Under `whenDeleted: Delete`, it deletes those that earlier rollouts have kept, and
-//! those of a revision that was abandoned before it served.
+//! Under `whenDeleted: Delete`, two revisions keep their claims: the target, and for a rollback the
+//! latest other revision that has served. If both rules are `Delete`, the claims of the second go
+//! when the rollout ends.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use lws_api::names::{annotation, ds_label};
+use lws_api::names::{annotation, ds_label, label};
 
 use super::children::{DsChild, DsChildren};
 use crate::cache::Cache;
@@ -30,52 +30,10 @@ pub struct DsClaims {
     owners: BTreeSet<Arc<str>>,
     /// The claims that the set owns although their role's `whenDeleted` is `Retain`.
     wrongly_owned: Vec<Arc<VolumeClaim>>,
-    /// The claims that a rollout can delete, by the name of their LeaderWorkerSet.
-    of_children: BTreeMap<Arc<str>, ChildClaims>,
-}
-
-/// The claims that a rollout deletes with one child. There are none unless the child's role has
-/// `whenDeleted: Delete`.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct ChildClaims {
-    /// Whether the retired child stays until its rollout has finished. Only then are claims
-    /// deleted, and the child tells its own from those of earlier revisions.
-    pub await_rollout: bool,
-    /// The claims to delete if a finished rollout has replaced the child: those that earlier
-    /// rollouts have kept, and its own if `whenScaled` is `Delete` too.
-    pub after_rollout: Vec<Arc<VolumeClaim>>,
-    /// The claims to delete if the child's revision was abandoned before it served. A rollback has
-    /// no use for them, and they may occupy the quota that the next revision needs.
-    pub if_abandoned: Vec<Arc<VolumeClaim>>,
-}
-
-impl ChildClaims {
-    // Tests: `finished_rollout_deletes_only_claims_that_every_rule_gives_up`,
-    // `abandoned_revision_loses_only_annotated_claims_that_the_policy_gives_up`.
-    fn observe(ds: &Ds, child: &DsChild, retained: &[Arc<VolumeClaim>], cache: &Cache) -> Self {
-        let owned = || {
-            let claims = cache.claims_of(child.lws.key());
-            claims.filter(|it| it.meta.is_controlled_by(&ds.meta.uid))
-        };
-        let mut claims = Self::default();
-        if let Some(policy) = RetentionPolicy::for_role(ds, child.role())
-            && policy.when_deleted
-            && !cache.capabilities().disabled.claim_deletion
-        {
-            let own = || owned().filter(|it| it.origin().is_some() && !it.meta.is_terminating());
-            let is_annotated =
-                |it: &&Arc<VolumeClaim>| state::is_deleted_when_replaced(&it.meta, &ds.meta);
-            let of_child = RetentionPolicy::new(&child.lws.spec);
-            if policy.when_scaled && of_child.when_deleted && of_child.when_scaled {
-                claims.after_rollout.extend(own().cloned());
-            }
-            let kept = kept_earlier(ds, child, retained).filter(is_annotated);
-            claims.after_rollout.extend(kept.cloned());
-            claims.if_abandoned = own().filter(is_annotated).cloned().collect();
-        }
-        claims.await_rollout = owned().next().is_some() || !claims.after_rollout.is_empty();
-        claims
-    }
+    /// The claims that the set owns under `whenDeleted: Delete`, which an update can delete.
+    replaceable: Vec<Arc<VolumeClaim>>,
+    /// Whether any claim is labeled with the set's name.
+    has_claims: bool,
 }
 
 impl DsClaims {
@@ -105,29 +63,80 @@ impl DsClaims {
                 RetentionPolicy::for_role(ds, claim.meta.label(ds_label::ROLE))
                     .is_some_and(|it| !it.when_deleted)
             });
-        let of_children = children.list.iter().map(|child| {
-            let claims = ChildClaims::observe(ds, child, &retained, cache);
-            (child.name().clone(), claims)
-        });
+        let replaceable = cache
+            .disaggregated_claims(ds.key())
+            .filter(is_owned)
+            .filter(|claim| {
+                let policy = RetentionPolicy::for_role(ds, claim.meta.label(ds_label::ROLE));
+                policy.is_some_and(|it| it.when_deleted)
+                    && !cache.capabilities().disabled.claim_deletion
+                    && claim.origin().is_some()
+                    && !claim.meta.is_terminating()
+            });
         Self {
             wrongly_owned: wrongly_owned.cloned().collect(),
             owners: owners.map(|child| child.name().clone()).collect(),
-            of_children: of_children.collect(),
+            replaceable: replaceable.cloned().collect(),
+            has_claims: cache.disaggregated_claims(ds.key()).next().is_some(),
             retained,
         }
     }
 
-    /// Returns the claims that a rollout deletes with `child`.
-    pub(super) fn of(&self, child: &DsChild) -> Option<&ChildClaims> {
-        self.of_children.get(child.name())
+    pub(super) fn is_empty(&self) -> bool {
+        !self.has_claims
     }
 
-    /// Counts the claims of the earlier revisions of `child` that no rollout deletes, because they
-    /// lack the annotation `delete-when-replaced`.
-    pub(super) fn count_left(&self, ds: &Ds, child: &DsChild) -> usize {
-        let kept = kept_earlier(ds, child, &self.retained);
-        kept.filter(|it| !state::is_deleted_when_replaced(&it.meta, &ds.meta))
-            .count()
+    /// Returns the claims to delete with an old `child` when its rollout ends. There are none unless
+    /// both rules are `Delete`, in the child and in the spec.
+    // Test: `finished_rollout_deletes_only_claims_that_every_rule_gives_up`.
+    pub(super) fn after_rollout(&self, ds: &Ds, child: &DsChild) -> Vec<&VolumeClaim> {
+        let deletes = |policy: RetentionPolicy| policy.when_deleted && policy.when_scaled;
+        if !RetentionPolicy::for_role(ds, child.role()).is_some_and(deletes)
+            || !deletes(RetentionPolicy::new(&child.lws.spec))
+        {
+            return Vec::new();
+        }
+        let claims = self.replaceable.iter().map(Arc::as_ref);
+        Vec::from_iter(
+            claims
+                .filter(|it| it.meta.label(label::NAME) == &**child.name() && is_annotated(ds, it)),
+        )
+    }
+
+    /// Returns the claims of the revisions that have no groups, other than the `target` and the
+    /// latest other revision that has served. Returns none while that revision is unknown.
+    // Test: `only_the_target_and_the_latest_other_revision_that_served_keep_their_claims`.
+    fn obsolete(&self, ds: &Ds, children: &DsChildren, target: &str) -> Vec<&VolumeClaim> {
+        let mut served = ds.status.record.served_revisions.iter();
+        let Some(previous) = served.find(|it| *it != target) else {
+            return Vec::new();
+        };
+        let with_groups = children
+            .list
+            .iter()
+            .filter(|it| it.replicas() > 0 || it.lws.status.replicas > 0);
+        let mut kept = BTreeSet::from_iter(with_groups.map(DsChild::revision));
+        kept.extend([target, previous, ""]);
+        let claims = self.replaceable.iter().map(Arc::as_ref);
+        Vec::from_iter(claims.filter(|it| !kept.contains(it.meta.label(ds_label::REVISION))))
+    }
+
+    /// Counts the obsolete claims in the role and slice of `child` that stay, because they lack the
+    /// annotation `delete-when-replaced`.
+    pub(super) fn count_left(
+        &self,
+        ds: &Ds,
+        children: &DsChildren,
+        target: &str,
+        child: &DsChild,
+    ) -> usize {
+        let obsolete = self.obsolete(ds, children, target);
+        let left = obsolete.into_iter().filter(|it| {
+            !is_annotated(ds, it)
+                && it.meta.label(ds_label::ROLE) == child.role()
+                && it.meta.label(ds_label::SLICE).parse() == Ok(child.slice)
+        });
+        left.count()
     }
 
     /// Returns the writes that lead to the removal of the finalizer that protects retained claims.
@@ -144,34 +153,32 @@ impl DsClaims {
         self.owners.contains(child.name())
     }
 
-    /// Returns the changes that make the retained claims match the policy of their role.
-    pub(super) fn writes(&self, ds: &Ds) -> Vec<RetainedClaimWrite<'_>> {
-        self.retained
-            .iter()
-            .filter_map(|claim| assess(ds, claim))
-            .collect()
+    /// Returns the deletions of obsolete claims, and the changes that make the other retained claims
+    /// match the policy of their role.
+    pub(super) fn writes(
+        &self,
+        ds: &Ds,
+        children: &DsChildren,
+        target: &str,
+    ) -> Vec<RetainedClaimWrite<'_>> {
+        let mut obsolete = self.obsolete(ds, children, target);
+        obsolete.retain(|claim| is_annotated(ds, claim));
+        if obsolete.is_empty() {
+            return Vec::from_iter(self.retained.iter().filter_map(|claim| assess(ds, claim)));
+        }
+        Vec::from_iter(obsolete.into_iter().map(RetainedClaimWrite::DeleteObsolete))
     }
 }
 
-/// Returns the claims that earlier rollouts have kept in the role and slice of `child`, if the role
-/// has `whenDeleted: Delete`.
-// Test: `rollouts_keep_only_the_claims_of_the_previous_revision`.
-fn kept_earlier<'a>(
-    ds: &'a Ds,
-    child: &'a DsChild,
-    retained: &'a [Arc<VolumeClaim>],
-) -> impl Iterator<Item = &'a Arc<VolumeClaim>> {
-    let deletes = RetentionPolicy::for_role(ds, child.role()).is_some_and(|it| it.when_deleted);
-    retained.iter().filter(move |claim| {
-        deletes
-            && claim.meta.is_controlled_by(&ds.meta.uid)
-            && claim.meta.label(ds_label::ROLE) == child.role()
-            && claim.meta.label(ds_label::SLICE).parse() == Ok(child.slice)
-    })
+/// Returns false if the user has removed the annotation `delete-when-replaced` to keep `claim`.
+fn is_annotated(ds: &Ds, claim: &VolumeClaim) -> bool {
+    state::is_deleted_when_replaced(&claim.meta, &ds.meta)
 }
 
-/// A change to a PersistentVolumeClaim whose LeaderWorkerSet no longer exists.
+/// A change to a PersistentVolumeClaim that no group uses.
 pub(super) enum RetainedClaimWrite<'a> {
+    /// Deletes the claim, because its revision is not one of the two that keep their claims.
+    DeleteObsolete(&'a VolumeClaim),
     /// Deletes the claim, because its slice was removed and the policy is `whenScaled: Delete`.
     Delete(&'a VolumeClaim),
     /// Removes the claim's owner reference, because the policy is now `whenDeleted: Retain`.
@@ -212,14 +219,13 @@ impl RetainedClaimWrite<'_> {
             Step::new(Reason::ClaimDiffers, intent).purpose(Purpose::DsUpdate)
         };
         let step = match self {
+            Self::DeleteObsolete(claim) => {
+                let cause = "neither the rollout nor a rollback needs its revision, and whenDeleted is Delete";
+                delete(ds, claim, Reason::ClaimReplaced, cause)
+            }
             Self::Delete(claim) => {
-                let intent = Intent::delete_unchanged(kind, &claim.meta);
                 let cause = "its slice was removed and whenScaled is Delete";
-                Step::new(Reason::ClaimScaledDown, intent).report_deletion(
-                    ds,
-                    "ClaimDeleted",
-                    cause,
-                )
+                delete(ds, claim, Reason::ClaimScaledDown, cause)
             }
             Self::RemoveOwner(claim) => {
                 claim_retention::remove_owner(claim).purpose(Purpose::DsUpdate)
@@ -231,6 +237,12 @@ impl RetainedClaimWrite<'_> {
         };
         step.on_error(OnError::Continue)
     }
+}
+
+/// Builds the deletion of a claim. The event gives the `cause`.
+pub(super) fn delete(ds: &Ds, claim: &VolumeClaim, reason: Reason, cause: &str) -> Step {
+    let intent = Intent::delete_unchanged(Kind::PersistentVolumeClaim, &claim.meta);
+    Step::new(reason, intent).report_deletion(ds, "ClaimDeleted", cause)
 }
 
 #[cfg(test)]
@@ -296,7 +308,7 @@ mod tests {
             observe(ds.key(), &cache)
                 .unwrap()
                 .claims
-                .writes(&ds)
+                .writes(&ds, &DsChildren::default(), "")
                 .is_empty()
         );
     }
@@ -358,7 +370,10 @@ mod tests {
             cache.put(claim.metadata(patch.clone()));
             let claims = DsClaims::observe(&ds, &DsChildren::default(), &cache);
             assert_eq!(
-                claims.writes(&ds).pop().map(|write| write.step(&ds).reason),
+                claims
+                    .writes(&ds, &DsChildren::default(), "")
+                    .pop()
+                    .map(|write| write.step(&ds).reason),
                 expected,
                 "{policy} {slice} {patch}"
             );

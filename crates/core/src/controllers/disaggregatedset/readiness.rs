@@ -221,12 +221,9 @@ pub fn observe(child: &Lws, cache: &Cache) -> Result<Observation, String> {
     };
     if is_scarce {
         observation.pool = Pool::of(child, cache);
-        let (waiting, template) = (
-            Vec::from_iter(&shortages.groups),
-            &child.spec.leader_worker_template,
-        );
+        let waiting = Vec::from_iter(&shortages.groups);
         observation.selects_no_node = !waiting.is_empty() && selects_no_node(child, cache);
-        observation.demand = CapacityDemand::new(&waiting, template, child, cache);
+        observation.demand = CapacityDemand::new(&waiting, &child.spec, child, cache);
     }
     observation.is_stale = observation.ready() < min_ready_from_status(child);
     Ok(observation)
@@ -258,6 +255,7 @@ fn read_group(leader: &Arc<Pod>, child: &Lws, cache: &Cache) -> Result<ChildGrou
         ordinal: ordinal(&key.name, &child.key().name),
         placement: group.placement(child),
         is_partially_scheduled: group.is_partially_scheduled(child),
+        is_loading: group.is_loading(child),
         will_remain: view.health_with(&group.workers, true).is_serving() && view.is_observed(),
         group,
     })

@@ -15,6 +15,7 @@ use super::services::DsServices;
 use super::targets::external_units;
 use crate::cache::Cache;
 use crate::model::Timers;
+use crate::model::serving::scarcest_role;
 use crate::model::{DomainSupport, Ds, Lws, ObjectKey, Revision, RoleScaler, state};
 use crate::policies::disruption::budget::DisruptionBudgets;
 use crate::policies::disruption::surge_evictions::SurgeEvictions;
@@ -182,12 +183,23 @@ impl DsSnapshot {
             && self.children.in_slice(child.slice).any(is_earlier)
     }
 
-    /// Checks whether `child` belongs to an old revision of which some role [has never
-    /// served](Self::has_never_served).
-    pub(super) fn was_replaced_before_serving(&self, child: &DsChild) -> bool {
-        let mut roles = self.children.in_slice(child.slice);
-        !self.is_target(child)
-            && roles.any(|it| it.revision() == child.revision() && self.has_never_served(it))
+    /// Returns the next entry of `status.record.servedRevisions`: the current revision if it serves
+    /// in some slice, or an empty name if the set is new. A set that lws has taken over or restored
+    /// is not new, because one of its earlier revisions may have served.
+    pub(super) fn serving_target(&self) -> Option<&str> {
+        let record = &self.ds.status.record;
+        if record.is_unknown() && self.children.list.is_empty() && self.claims.is_empty() {
+            return Some("");
+        }
+        let serves = |slice: u32| {
+            let roles = self
+                .children
+                .in_slice(slice)
+                .filter(|it| self.is_target(it));
+            scarcest_role(roles.map(|it| (it.full_size() > 0, it.available_replicas()))) > Some(0)
+        };
+        let mut slices = self.target_children().map(|it| it.slice);
+        slices.any(serves).then_some(&self.target.revision)
     }
 
     /// Returns the groups of a child, if they were read successfully.

@@ -91,10 +91,11 @@ impl DsWrites<'_> {
         }
     }
 
-    /// Applies the retention policy to the PersistentVolumeClaims whose LeaderWorkerSet is gone.
+    /// Applies the retention policy to the PersistentVolumeClaims that no group uses.
     pub fn reconcile_claims(&mut self) {
         let ds = self.ds();
-        let writes = self.snapshot.claims.writes(ds);
+        let (children, target) = (&self.snapshot.children, &self.snapshot.target.revision);
+        let writes = self.snapshot.claims.writes(ds, children, target);
         if writes.is_empty() {
             return;
         }

@@ -20,7 +20,7 @@ use crate::plan::ownership::{
     has_foreign_workload, is_orphan, is_worker_sts, orphaned_service_group,
 };
 use crate::policies::capacity::node_pool::NodePools;
-use crate::policies::capacity::{NonServingGroup, has_unusable_role};
+use crate::policies::capacity::{NonServingGroup, SETTLE_TIME, unusable_roles};
 use crate::policies::disruption::groups::is_evictable;
 use crate::resources::worker_sts::worker_sts_name;
 
@@ -85,6 +85,12 @@ pub struct GroupSnapshot {
     /// Whether the group [cannot serve](crate::policies::capacity::cannot_serve), for example
     /// because its image is missing. Computed only while the set has `status.reclaims`.
     pub cannot_serve: bool,
+    /// An unready pod of each group of the [unusable roles](unusable_roles), computed like
+    /// `cannot_serve`.
+    pub unready_in_unusable_roles: Vec<Arc<Pod>>,
+    /// The time until which the LeaderWorkerSet controller may be deleting the group's pods, because
+    /// it is an extra group that must release its nodes.
+    pub released_until: Option<Timestamp>,
     /// The state of the set's other groups, which can delay this group's recreation after a missed
     /// startup or unready deadline.
     pub pacing: Option<PacingSnapshot>,
@@ -188,14 +194,18 @@ fn observe_leader(leader: &Arc<Pod>, cache: &Cache, snapshot: &mut GroupSnapshot
             snapshot.pools = NodePools::observe(lws, cache);
         }
         if lws.status.reclaims.is_some() {
-            snapshot.cannot_serve = NonServingGroup::if_unable_to_serve(
-                leader,
-                lws,
-                has_unusable_role(lws, cache),
-                cache,
-            )
-            .is_some();
+            let roles = unusable_roles(lws, cache);
+            snapshot.cannot_serve =
+                NonServingGroup::if_unable_to_serve(leader, lws, &roles, cache).is_some();
+            let leaders = roles.iter().flat_map(|it| cache.leaders_of(it.key()));
+            snapshot.unready_in_unusable_roles = leaders
+                .map(|it| cache.group(it).least_advanced().clone())
+                .collect();
         }
+        let mut entries = cache.replacements_of(lws).iter();
+        snapshot.released_until = entries
+            .find(|it| it.extra_group() == Some(&leader.key().name))
+            .and_then(|it| it.release_time?.checked_add(SETTLE_TIME).ok());
         snapshot.pacing = PacingSnapshot::observe(lws, leader, &snapshot.workers, cache);
         // If `disruptionPolicy` is disabled in this installation, the manager may not evict pods,
         // so it deletes the leader instead.

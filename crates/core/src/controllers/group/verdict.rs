@@ -271,6 +271,11 @@ fn assess_pods<'a>(group: GroupContext<'a>, timers: &Timers) -> Assessment<'a> {
     }
 
     if let Some(failure) = detection.failed {
+        // The release of an extra group deletes its workers first, which is no failure.
+        // Test: `deleted_worker_of_a_released_group_is_no_failure`.
+        if timers.is_before(group.snapshot.released_until) {
+            return GroupVerdict::Wait.handling(handled);
+        }
         // If a worker was evicted and the group serves again with its replacement, evict the leader
         // instead of deleting it. The disruption budget then limits how many such groups go down.
         // Test: `whole_group_is_evicted_until_the_budget_allows_it`.
@@ -345,6 +350,7 @@ fn due_reclaim<'a>(group: &GroupContext<'a>, now: Timestamp) -> Option<Removal<'
                 .members()
                 .find(|pod| !pod.containers_ready)
                 .unwrap_or(group.leader),
+            other_roles: &group.snapshot.unready_in_unusable_roles,
             waiting: entry.competitor.as_deref()?,
         });
     }

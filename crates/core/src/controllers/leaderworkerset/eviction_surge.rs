@@ -119,15 +119,14 @@ pub(crate) fn release(lws: &Lws, group: &Group) -> Vec<Step> {
     let policy = lws.spec.failure_policy.clone().unwrap_or_default();
     let seconds = policy.crash_grace_period_seconds().map(i32::unsigned_abs);
     let shortened = |pod: &Pod| seconds.filter(|it| *it < pod.grace_period_seconds);
-    let least_advanced = group.pods().min_by_key(|pod| (pod.is_bound(), pod.ready));
-    let removal = Removal::ExtraGroup(least_advanced.unwrap_or(&group.leader));
+    let removal = Removal::ExtraGroup(group.least_advanced());
     let mut steps = removal.guards(lws);
-    steps.extend(removal.deletions(lws, &[&group.leader], shortened(&group.leader)));
-    // The garbage collector would give the workers their full grace period.
+    // Delete the workers first, or the garbage collector would give them their full grace period.
     for worker in group.workers.iter().filter(|it| shortened(it).is_some()) {
         let delete = Intent::delete_pod(worker, Propagation::Background, seconds);
         steps.push(Step::new(Reason::GroupReclaimed, delete));
     }
+    steps.extend(removal.deletions(lws, &[&group.leader], shortened(&group.leader)));
     let steps = steps.into_iter();
     Vec::from_iter(steps.map(|step| step.on_error(OnError::SkipToStatus)))
 }

@@ -45,7 +45,7 @@ use crate::plan::{FailedWrite, Intent, Precondition, Purpose, Reason, Step, Writ
 use crate::policies::disruption::budget;
 use crate::status::conditions::surge_eviction_wait_event;
 use crate::status::patch::lws_status_patch;
-use crate::status::record::Stall;
+use crate::status::record::{Stall, last_two, since};
 use crate::status::{history, template_check};
 
 /// The writes that conclude a reconcile.
@@ -244,6 +244,17 @@ fn desired_status(
     let mut update = build_status(lws, summary, is_observed, timers);
     update.status.ever_available_revisions =
         ever_available_revisions::list(snapshot, &status_input.revision_key, timers);
+    update.status.record.unscheduled_time = since(
+        snapshot.starts.lacks_released_capacity,
+        lws.status.record.unscheduled_time.as_ref(),
+        timers.now,
+    );
+    // The child of a DisaggregatedSet has no rollout of its own.
+    let is_finished = summary.is_update_done && lws.meta.ds_key().is_none();
+    update.status.record.finished_revisions = last_two(
+        is_finished.then_some(&status_input.revision_key),
+        &lws.status.record.finished_revisions,
+    );
     update.status.serves_with_unready_workers = snapshot.serves_with_unready_workers;
     update.status.recent_failures =
         recent_failures::merge(&update.status.recent_failures, &snapshot.failures);

@@ -38,10 +38,6 @@ const CAUSES: &[Causes] = &[
             ("LeaderWorkloadDiffers", "Adds and removes surge groups"),
             (
                 "LeaderWorkloadDiffers",
-                "Replaces an unready old group on its own nodes",
-            ),
-            (
-                "LeaderWorkloadDiffers",
                 "Replaces old groups that cannot serve, beyond `maxUnavailable`",
             ),
             (
@@ -75,7 +71,7 @@ const CAUSES: &[Causes] = &[
                 "ClaimLeftOver",
                 "Deletes the claims that a deleted set has left",
             ),
-            ("ClaimReplaced", "Deletes the claims of an old child"),
+            ("ClaimReplaced", "Deletes the claims of an old revision"),
             ("SurgeUnneeded", "Removes the surge group of an eviction"),
             (
                 "SurgeUnneeded",
@@ -117,10 +113,7 @@ const CAUSES: &[Causes] = &[
             ),
             ("ChildRolled", "Adds new groups and removes old ones"),
             ("RevisionRetired", "Deletes an old child"),
-            (
-                "GroupReclaimed",
-                "Recreates a partially scheduled group to free its capacity",
-            ),
+            ("GroupReclaimed", "Recreates a partially scheduled group"),
             (
                 "GroupBlocksRollout",
                 "Replaces an unready old group out of order",
@@ -153,10 +146,7 @@ const CAUSES: &[Causes] = &[
             ("LeaderExited", "Recreates a group whose leader has exited"),
             ("NodeLost", "Recreates a group on a lost node"),
             ("SplitGang", "Recreates a group with two gangs"),
-            (
-                "Reclaim",
-                "Recreates a partially scheduled group to free its capacity",
-            ),
+            ("Reclaim", "Recreates a partially scheduled group"),
             ("ReclaimNonServing", "Recreates a group that cannot serve"),
             (
                 "ReclaimNonServing",
@@ -181,18 +171,12 @@ const CAUSES: &[Causes] = &[
         file: "controllers/removal.rs",
         name: "ReclaimPurpose",
         rows: &[
-            (
-                "Competitor",
-                "Recreates a partially scheduled group to free its capacity",
-            ),
+            ("Competitor", "Recreates a partially scheduled group"),
             (
                 "OtherDomain",
                 "Recreates a partially scheduled group in another topology domain",
             ),
-            (
-                "OtherWorkloads",
-                "Recreates a partially scheduled surge group",
-            ),
+            ("OtherWorkloads", "Recreates a partially scheduled group"),
         ],
         without_row: "",
     },
@@ -287,7 +271,10 @@ const CAUSES: &[Causes] = &[
             ("Unblock", "Adds new groups and removes old ones"),
             ("GrowOnly", "Adds new groups and removes old ones"),
             ("Bootstrap", "Adds a group above `maxSurge`"),
-            ("ReleaseCapacity", "Removes old groups early"),
+            (
+                "ReleaseCapacity",
+                "Removes old groups early, or the new groups of another role",
+            ),
             ("Fallback", "Removes one old group beyond `maxUnavailable`"),
         ],
         without_row: "",
@@ -299,8 +286,14 @@ const CAUSES: &[Causes] = &[
             ("WindowByOne", "Adds new groups and removes old ones"),
             ("Window", "Adds new groups and removes old ones"),
             ("CeilingByOne", "Adds a group above `maxSurge`"),
-            ("TargetSize", "Removes new groups"),
-            ("FloorToOldSize", "Removes old groups early"),
+            (
+                "TargetSize",
+                "Removes old groups early, or the new groups of another role",
+            ),
+            (
+                "FloorToOldSize",
+                "Removes old groups early, or the new groups of another role",
+            ),
             (
                 "UnschedulableFloorsByOne",
                 "Removes one old group beyond `maxUnavailable`",
@@ -320,7 +313,10 @@ const CAUSES: &[Causes] = &[
     Causes {
         file: "controllers/disaggregatedset/claims.rs",
         name: "RetainedClaimWrite",
-        rows: &[("Delete", "Deletes the claims of a scaled-down group")],
+        rows: &[
+            ("Delete", "Deletes the claims of a scaled-down group"),
+            ("DeleteObsolete", "Deletes the claims of an old revision"),
+        ],
         without_row: "RemoveOwner KeepWhenScaled",
     },
 ];

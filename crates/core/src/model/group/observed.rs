@@ -50,6 +50,13 @@ impl Group {
         &self.leader.key().name
     }
 
+    /// Returns the pod that is furthest from being ready, or the leader if none is behind it.
+    pub fn least_advanced(&self) -> &Arc<Pod> {
+        let pods = std::iter::once(&self.leader).chain(&self.workers);
+        pods.min_by_key(|pod| (pod.is_bound(), pod.containers_ready))
+            .unwrap_or(&self.leader)
+    }
+
     /// Returns the view of the leader alone.
     pub fn view(&self) -> GroupView<'_> {
         GroupView::of_leader(&self.leader)

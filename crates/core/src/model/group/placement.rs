@@ -81,6 +81,12 @@ impl Group {
         }
     }
 
+    /// Returns whether an unready group is *loading*: it is scheduled, and no container has failed.
+    /// A group that hangs looks the same, so only `failurePolicy` ends a load.
+    pub fn is_loading(&self, lws: &Lws) -> bool {
+        self.placement(lws).is_scheduled() && !self.pods().any(Pod::cannot_start)
+    }
+
     /// Returns whether the group has fewer pods than its size.
     pub(crate) fn lacks_pods(&self) -> bool {
         self.leader.group_size() > Some(count(self.pods()))

@@ -40,7 +40,7 @@ pub fn eviction_deadline(lws: &Lws, group: &Group) -> Option<Timestamp> {
 /// Returns `None` if the group has been unready since its first minute, because it is probably
 /// still loading its model. This is a guess, since not every set records whether a group was ever
 /// ready.
-// Test: `old_group_keeps_its_nodes_during_its_first_unready_minute`.
+// Test: `failed_probe_does_not_let_a_pending_rollback_take_the_last_group`.
 pub fn rollout_deadline(leader: &Pod, workers: &[Arc<Pod>]) -> Option<Timestamp> {
     let since = last_ready(leader, workers)?;
     if since.duration_since(leader.meta.creation_timestamp?) < ROLLOUT_TOLERANCE {

@@ -1,21 +1,20 @@
 //! Decides whether the model is down, and which revision must then release its capacity.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use jiff::Timestamp;
 use lws_api::names::{ds_label, label};
 
+use super::UnscheduledRole;
 use crate::cache::Cache;
 use crate::model::recovery::ROLLOUT_TOLERANCE;
 use crate::model::serving::revision_serves;
-use crate::model::state::reclaims;
 use crate::model::{Lws, Pod, Timers};
 
 /// A revision that has been available, but is failing while no copy of the model serves.
 ///
 /// Limits protect only what serves. So whatever the cause of its failure, such a revision gives its
-/// capacity to a newer one that is not failing.
+/// capacity to a newer one that is not failing, unless its groups are loading.
 // Tests: `fix_gets_the_capacity_of_a_failing_revision`,
 // `waiting_update_gets_the_capacity_of_a_revision_that_begins_to_fail`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,71 +39,46 @@ impl FailedRevision {
     }
 }
 
-/// Returns whether a new revision lacks nodes or quota while no copy of the model serves. A
-/// revision is new if it has never been available. Returns false if a new revision is failing.
-pub(crate) fn new_revision_waits_during_outage(lws: &Lws, cache: &Cache) -> bool {
-    let new_revisions = || {
-        let others = cache.peers_of(lws);
-        let others = others.filter(|it| it.key() == lws.key() || copy_of(it).1 != copy_of(lws).1);
-        others.filter_map(|set| {
-            let key = cache.leader_workload(set)?.label(label::REVISION);
-            (!set.was_ever_available(key)).then_some((set, key))
-        })
-    };
-    let lacks_capacity = |(set, key): (&Lws, &str)| {
-        let mut pending = cache.unschedulable_groups(set);
-        set.exceeds_quota() || pending.any(|it| it.meta.label(label::REVISION) == key)
-    };
-    is_down(lws, cache)
-        && new_revisions().any(lacks_capacity)
-        && !new_revisions().any(|(set, key)| set.is_failing(key))
-}
-
-/// Returns until when an old revision keeps the nodes on which its containers cannot be pulled or
-/// created, although a failing new revision waits for them. Returns `None` unless there is such a
-/// revision, and no copy of the model serves.
-///
-/// A revision is old if it has been available. In a DisaggregatedSet, only the other revisions in
-/// the slice of `lws` count.
-pub(crate) fn old_revision_keeps_nodes_until(lws: &Lws, cache: &Cache) -> Option<Timestamp> {
-    if lws.status.failing_revisions.is_empty() {
-        return None;
+/// Returns whether the new revision of `lws` lacks capacity although the old one occupies none, and
+/// nothing serves or loads. If that lasts, the new revision counts as failing, so that the old one
+/// gets the capacity back. A revision is old if it has been available.
+// Test: `capacity_goes_back_if_the_fix_is_not_scheduled`.
+pub(crate) fn lacks_released_capacity(lws: &Lws, key: &str, cache: &Cache) -> bool {
+    // A reclaim between two new roles recreates a waiting group, which must not restart the wait.
+    let is_waiting = lws.meta.ds_key().is_some()
+        && lws.status.record.unscheduled_time.is_some()
+        && lws.status.ready_replicas == 0;
+    if !(is_waiting || cache.may_lack_capacity(lws))
+        || !lws.starts_new_groups_first()
+        || lws.was_ever_available(key)
+        || !is_down(lws, cache)
+    {
+        return false;
     }
-    let (slice, revision) = copy_of(lws);
-    let sets = cache.peers_of(lws).filter(|it| {
-        let (its_slice, its_revision) = copy_of(it);
-        it.key() == lws.key() || (its_slice == slice && its_revision != revision)
-    });
-    let ends = sets.flat_map(|set| {
-        let pods = cache.blocked_pods(set).into_iter();
-        pods.filter_map(move |pod| end_of_turn(set, &pod))
-    });
-    let end = ends.min()?;
-    is_down(lws, cache).then_some(end)
-}
-
-/// Returns when `pod` has waited long enough for its container, if it belongs to a failing old
-/// revision.
-///
-/// The wait is `schedulingDeadlineSeconds` plus the length of the outage when the pod got its node.
-/// It thus doubles with each turn, as the backoff between reclaims does, because other workloads
-/// can take the nodes whenever the revisions change places.
-fn end_of_turn(set: &Lws, pod: &Pod) -> Option<Timestamp> {
-    let key = pod.meta.label(label::REVISION);
-    if !pod.lacks_container() || !set.was_ever_available(key) {
-        return None;
-    }
-    let (bound_at, failing_since) = (pod.bound_at()?, set.failing_since(key)?);
-    // In a LeaderWorkerSet, each turn resets the time of the failure.
-    let changed = set.status.record.availability_time.as_ref();
-    let down_since = changed.map_or(failing_since, |time| time.0.min(failing_since));
-    let outage = Duration::try_from(bound_at.duration_since(down_since)).unwrap_or_default();
-    let wait = reclaims::deadline(set)?.saturating_add(outage.min(reclaims::MAX_BACKOFF));
-    bound_at.checked_add(wait).ok()
+    let slice = || {
+        let peers = cache.peers_of(lws);
+        peers.filter(|it| copy_of(it).0 == copy_of(lws).0)
+    };
+    let role =
+        || slice().filter(|it| it.meta.label(ds_label::ROLE) == lws.meta.label(ds_label::ROLE));
+    let has_old_pod = |set: &Lws| {
+        let is_old = |pod: &Pod| set.was_ever_available(pod.meta.label(label::REVISION));
+        cache
+            .pods_of(set.key())
+            .any(|it| it.is_bound() && is_old(it))
+    };
+    let has_loading_group = |set: &Lws| {
+        let mut groups = cache.leaders_of(set.key()).map(|it| cache.group(it));
+        groups.any(|it| !it.is_ready && it.is_loading(set))
+    };
+    (is_waiting || UnscheduledRole::of(lws, cache) == Some(UnscheduledRole::LacksCapacity))
+        && role().any(Lws::was_role_ever_available)
+        && !role().any(has_old_pod)
+        && !slice().any(has_loading_group)
 }
 
 /// Returns whether no copy of the model serves. A group with a Ready leader may still serve.
-fn is_down(lws: &Lws, cache: &Cache) -> bool {
+pub(super) fn is_down(lws: &Lws, cache: &Cache) -> bool {
     !cache.leaders_of(lws.key()).any(|leader| leader.ready) && serving_copies(lws, cache).is_empty()
 }
 

@@ -33,7 +33,7 @@ impl Pool {
     /// the template are already bound.
     pub fn new(template: &PodTemplate, used: &[&Node], cache: &Cache) -> Self {
         let resources = BTreeSet::from_iter(devices(template).into_keys());
-        let filter = node_filter(template, used);
+        let filter = node_filter(template, resources.clone(), used);
         let accepted = cache.all_nodes().filter(|node| filter.accepts(node));
         let affinity = template.spec_field("affinity");
         Self {
@@ -106,16 +106,19 @@ pub fn selects_no_node(lws: &Lws, cache: &Cache) -> bool {
         .chain([&template.worker_template]);
     let used = used_nodes(lws, cache);
     let selects_a_node = |template| {
-        let filter = node_filter(template, &used);
+        let filter = node_filter(template, devices(template).into_keys().collect(), &used);
         cache.all_nodes().any(|node| filter.accepts(node))
     };
     cache.all_nodes().next().is_some() && !templates.all(selects_a_node)
 }
 
-fn node_filter<'a>(template: &PodTemplate, used: &[&'a Node]) -> NodeFilter<'a> {
-    let mut extended = BTreeSet::from_iter(devices(template).into_keys());
-    extended.remove(CLAIMED_DEVICES);
-    NodeFilter::new(template, used).requesting(&extended)
+fn node_filter<'a>(
+    template: &PodTemplate,
+    mut devices: BTreeSet<String>,
+    used: &[&'a Node],
+) -> NodeFilter<'a> {
+    devices.remove(CLAIMED_DEVICES);
+    NodeFilter::new(template, used).requesting(&devices)
 }
 
 /// Returns the nodes of the pods of `lws`. The new revision of a role may have no bound pod yet, so

@@ -4,13 +4,14 @@
 //! not, the capacity controller deletes the group, provided that the set has a [scheduling
 //! deadline](crate::model::state::reclaims::deadline).
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use lws_api::leaderworkerset::LeaderWorkerTemplate;
+use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::label;
 
-use super::stable::{is_stalled, required_roles, took_nodes_of_old_role};
-use super::{Lack, Pool, Shortage, UnscheduledRole};
+use super::stable::{is_stalled, required_roles};
+use super::{GroupRequests, Lack, Pool, Shortage, UnscheduledRole};
 use crate::cache::Cache;
 use crate::model::{Group, Lws, Pod};
 
@@ -29,10 +30,8 @@ enum NotServingReason {
     /// only be waiting for a leader that is loading.
     // Test: `group_whose_leader_crashes_cannot_serve_unless_its_revision_was_available`.
     LeaderCrashes,
-    /// The group's revision is listed in `status.failingRevisions`.
+    /// The group is between two starts, and its revision is listed in `status.failingRevisions`.
     RevisionFailing,
-    /// The group may have taken the nodes of an old role that went down during the rollout.
-    TookNodesOfOldRole,
     /// Some pods of the group lack nodes or quota.
     LacksCapacity,
     /// Another role that the group needs lacks capacity, and has no scheduled group.
@@ -51,10 +50,8 @@ impl NotServingReason {
             None
         } else if group.leader.blocked_container.is_some() {
             Some(Self::LeaderCrashes)
-        } else if lws.is_failing(revision) {
+        } else if lws.is_failing(revision) && !group.is_loading(lws) {
             Some(Self::RevisionFailing)
-        } else if took_nodes_of_old_role(group, lws, cache) {
-            Some(Self::TookNodesOfOldRole)
         } else if group.placed_at().is_none() && Shortage::of(group, lws, cache).is_some() {
             Some(Self::LacksCapacity)
         } else if needs_role_without_capacity(lws, cache) {
@@ -107,18 +104,19 @@ impl NonServingGroup {
     }
 
     /// Returns the group of `leader` if it occupies capacity and cannot serve. Even a ready group
-    /// cannot serve if it depends on [a role that is failing or lacks
-    /// capacity](super::has_unusable_role).
+    /// cannot serve if its revision has [`unusable`](super::unusable_roles) roles. A loading group
+    /// may make its own role usable, so only another role counts against it.
     pub fn if_unable_to_serve(
         leader: &Arc<Pod>,
         lws: &Lws,
-        has_unusable_role: bool,
+        unusable: &[&Lws],
         cache: &Cache,
     ) -> Option<Self> {
         let members = cache.group(leader);
+        let lacks_role = |role: &&Lws| role.key() != lws.key() || !members.is_loading(lws);
         // Check all pods, because a worker can have a node while its leader has none.
         // Test: `surge_group_keeps_the_nodes_reclaimed_from_a_new_revision`.
-        if has_unusable_role && members.pods().any(Pod::is_bound) {
+        if unusable.iter().any(lacks_role) && members.pods().any(Pod::is_bound) {
             return Some(Self {
                 members,
                 cannot_serve: true,
@@ -147,17 +145,20 @@ pub struct CapacityDemand {
     quota: bool,
     /// Whether pods wait for nodes, but the manager does not watch Nodes and so cannot tell which.
     pub is_unknown: bool,
+    /// How much of each resource the group that lacks the least still needs.
+    pub missing: BTreeMap<String, u64>,
 }
 
 impl CapacityDemand {
     /// Returns the capacity that the groups in `shortages` wait for. They must belong to `lws`, and
-    /// have this `template`.
+    /// have the template of `spec`.
     pub fn new(
         shortages: &[&Shortage],
-        template: &LeaderWorkerTemplate,
+        spec: &LeaderWorkerSetSpec,
         lws: &Lws,
         cache: &Cache,
     ) -> Self {
+        let template = &spec.leader_worker_template;
         // Skip a group whose volume keeps it off the nodes with free capacity, or that fits on no
         // node even if it is empty. Freeing a node would not help that group.
         // Test: `pod_that_its_volume_holds_back_demands_no_capacity`.
@@ -180,6 +181,7 @@ impl CapacityDemand {
             is_unknown: !pools.is_empty() && cache.all_nodes().next().is_none(),
             pools,
             quota: lws.exceeds_quota(),
+            missing: missing(shortages, &GroupRequests::of(spec), lws),
         }
     }
 
@@ -193,7 +195,11 @@ impl CapacityDemand {
 
     /// Returns whether `group` occupies nodes or quota that the pending groups could use.
     pub fn could_use(&self, group: &Group) -> bool {
-        self.quota || group.pods().any(|pod| self.has_node_of(pod))
+        group.pods().any(|pod| self.could_use_pod(pod))
+    }
+
+    fn could_use_pod(&self, pod: &Pod) -> bool {
+        self.quota || self.has_node_of(pod)
     }
 
     /// Returns whether `pod` is on a node that the pending groups could use.
@@ -207,4 +213,40 @@ impl CapacityDemand {
         let competes = |pool: &Pool| other.pools.iter().any(|it| pool.competes_with(it));
         self.pools.iter().any(competes)
     }
+}
+
+/// Returns how much of each resource a group of `shortages` lacks at least. If a quota rejects the
+/// leader, there is no such group, and all its requests are missing.
+fn missing(shortages: &[&Shortage], requests: &GroupRequests, lws: &Lws) -> BTreeMap<String, u64> {
+    if shortages.is_empty() && !lws.exceeds_quota() {
+        return BTreeMap::new();
+    }
+    let amounts = requests.resources().map(|resource| {
+        let occupied = shortages.iter().map(|it| {
+            let provided = |pod: &&Pod| !pod.is_unschedulable() && !pod.lacks_claim();
+            requests.sum(resource, it.members.pods().filter(provided))
+        });
+        let missing = requests
+            .total(resource)
+            .saturating_sub(occupied.max().unwrap_or(0));
+        (resource.to_owned(), missing)
+    });
+    amounts.collect()
+}
+
+/// Returns whether deleting the `holders` would free all that one group of each demand lacks.
+///
+/// Only the scheduler knows whether the groups then fit. If they do not, the [capacity goes
+/// back](super::lacks_released_capacity).
+// Test: `capacity_must_complete_a_group_of_each_demand`.
+pub fn completes(demands: &[&CapacityDemand], holders: &[(&Group, &GroupRequests)]) -> bool {
+    let is_usable = |pod: &&Pod| demands.iter().any(|it| it.could_use_pod(pod));
+    let mut resources = demands.iter().flat_map(|it| it.missing.keys());
+    resources.all(|resource| {
+        let missing = demands.iter().filter_map(|it| it.missing.get(resource));
+        let freed = holders
+            .iter()
+            .map(|(group, requests)| requests.sum(resource, group.pods().filter(is_usable)));
+        missing.copied().fold(0, u64::saturating_add) <= freed.fold(0, u64::saturating_add)
+    })
 }

@@ -8,14 +8,12 @@ use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{ds_label, label};
 use lws_api::record::RolloutPhase;
 
-use super::outage::copy_of;
+use super::outage::{copy_of, is_down};
 use super::shortage::UnscheduledRole;
 use crate::cache::{Cache, RoleScope};
 use crate::model::numbers::{count, unsigned};
 use crate::model::recovery::ROLLOUT_TOLERANCE;
-use crate::model::{
-    Group, Health, Lws, Pod, Revision, state, was_applied_after_failure, was_rolled_back,
-};
+use crate::model::{Health, Lws, Pod, Revision, state, was_applied_after_failure, was_rolled_back};
 
 /// Returns whether the rollout of `lws`, or of its DisaggregatedSet, has exceeded
 /// `progressDeadlineSeconds`.
@@ -64,16 +62,22 @@ pub struct StableRevision {
 impl StableRevision {
     /// Returns the stable revision of `lws`. Returns `None` unless all of these are true:
     ///
-    /// - The set is configured to [protect its old groups](protects_old_groups).
+    /// - The set is configured to [protect its old groups](protects_old_groups). While nothing
+    ///   serves, it needs no progress deadline, because the old revision may have released its
+    ///   capacity to the new one.
     /// - The new revision has never been available, and is failing or stalled.
     /// - The stable template is already restored, or else the stable revision is not failing and
     ///   the set has no `partition`.
     /// - No other revision that has been available still has a group.
     pub fn observe(lws: &Lws, cache: &Cache) -> Option<Self> {
-        if !protects_old_groups(lws) {
+        if !lws.starts_new_groups_first() {
             return None;
         }
         let target = latest_revision(lws, cache)?.key();
+        let fails_during_outage = lws.is_failing(target) && is_down(lws, cache);
+        if !protects_old_groups(lws) && !fails_during_outage {
+            return None;
+        }
         let revision = lws.status.ever_available_revisions.first()?;
         let is_in_use = cache.leader_workload(lws)?.label(label::REVISION) == revision;
         // Pausing a rollout clears the `Stalled` condition. If lws has already restored the old
@@ -142,11 +146,11 @@ fn lacks_groups(rollout: BadRollout, stable: &str, target: &str, lws: &Lws, cach
         // Test: `old_revision_returns_from_0_replicas_beside_a_mistyped_tag`.
         BadRollout::Running if replicas == 0 => true,
         // A group of the new revision is scheduled, and may be almost ready. Restoring the old
-        // template would discard that group, so do not restore it just because an old group is
-        // restarting.
+        // template would discard that group, so restore it only for the scale-up of a set that
+        // serves.
         // Test: `new_group_finishes_its_third_start_while_the_old_group_restarts`.
         BadRollout::Running if is_loading(target, lws, cache) => {
-            requested_groups(stable, lws, cache) < replicas
+            requested_groups(stable, lws, cache) < replicas && !is_down(lws, cache)
         }
         BadRollout::Running => present < unsigned(replicas),
     }
@@ -183,13 +187,12 @@ fn latest_revision<'a>(lws: &'a Lws, cache: &'a Cache) -> Option<&'a Arc<Revisio
         .max_by_key(|revision| revision.number)
 }
 
-/// Returns whether some group of `revision` is scheduled, and has no container that fails to start.
+/// Returns whether some group of `revision` is loading.
 fn is_loading(revision: &str, lws: &Lws, cache: &Cache) -> bool {
     cache
         .leaders_of(lws.key())
         .filter(|leader| leader.meta.label(label::REVISION) == revision)
-        .map(|leader| cache.group(leader))
-        .any(|group| group.placement(lws).is_scheduled() && !group.pods().any(Pod::cannot_start))
+        .any(|leader| cache.group(leader).is_loading(lws))
 }
 
 /// Returns how many groups the leaders' StatefulSet or Deployment is configured to keep on the old
@@ -206,61 +209,6 @@ fn requested_groups(revision: &str, lws: &Lws, cache: &Cache) -> i32 {
     }
 }
 
-/// Returns the time from which an old group lacks capacity, in `lws` or in another set of its
-/// DisaggregatedSet. A group is old if its revision has been available. An Ordinal group that a
-/// stuck pod keeps from being recreated counts too, because a surge group must stand in for it.
-pub fn old_group_lacks_capacity_at(lws: &Lws, cache: &Cache) -> Option<Timestamp> {
-    if cache
-        .leaders_of(lws.key())
-        .all(|it| lws.was_ever_available(it.meta.label(label::REVISION)))
-    {
-        return None;
-    }
-    // Ignore an old revision that was already failing when the new template was applied, because
-    // the new template may repair it.
-    // Test: `hung_group_releases_its_nodes_unless_the_old_revision_failed_first`.
-    let applied = latest_revision(lws, cache).and_then(|it| it.meta.creation_timestamp);
-    let mut times = Vec::new();
-    for set in cache
-        .peers_of(lws)
-        .filter(|set| set.was_role_ever_available())
-    {
-        let is_old = |pod: &Pod| {
-            let key = pod.meta.label(label::REVISION);
-            set.was_ever_available(key)
-                && !was_applied_after_failure(applied, set.failing_since(key))
-        };
-        // The quota error of `lws` could be about a group of the new revision. So attribute the
-        // error to the old groups only if some old groups are not scheduled.
-        // Test: `slow_load_is_not_failing_while_a_quota_rejects_only_new_groups`.
-        let lacks_quota = || {
-            let old = cache.leaders_of(set.key()).filter(|it| is_old(it));
-            let placed = old.filter(|it| cache.group(it).placement(set).is_scheduled());
-            set.key() != lws.key()
-                || (protects_old_groups(set) && count(placed) < unsigned(set.spec.replicas()))
-        };
-        // A failing old revision that has given up its groups needs their capacity for another try.
-        // Test: `old_group_fails_two_starts_during_a_hang_on_a_full_pool`.
-        let awaits_retry = set.status.ever_available_revisions.iter().any(|key| {
-            let mut leaders = cache.leaders_of(set.key());
-            set.is_failing(key)
-                && !was_applied_after_failure(applied, set.failing_since(key))
-                && !leaders.any(|it| it.meta.label(label::REVISION) == key)
-        });
-        if awaits_retry
-            || (set.exceeds_quota() && lacks_quota())
-            || cache.unschedulable_groups(set).any(|it| is_old(it))
-        {
-            return Some(Timestamp::MIN);
-        }
-        if set.spec.group_identity() == GroupIdentity::Ordinal {
-            let pods = cache.pods_of(set.key()).filter(|it| is_old(it));
-            times.extend(pods.filter_map(|pod| cache.blocks_replacement_at(set, pod)));
-        }
-    }
-    times.into_iter().min()
-}
-
 /// Returns whether `new` may repair the failing `old`, both LeaderWorkerSets of one
 /// DisaggregatedSet. It may if `new` was created after `old` began to fail, or if the user has
 /// rolled back from `old` to `new`.
@@ -270,36 +218,29 @@ pub fn follows_failure_of(new: &Lws, old: &Lws) -> bool {
         || (since.is_some() && was_rolled_back(old.meta.creation_timestamp, applied))
 }
 
-/// Returns whether the revision of a DisaggregatedSet's `child` has an unusable role, while an
+/// Returns whether the revision of a DisaggregatedSet's `child` has [`unusable_roles`].
+pub fn has_unusable_role(child: &Lws, cache: &Cache) -> bool {
+    !unusable_roles(child, cache).is_empty()
+}
+
+/// Returns the unusable roles in the revision of a DisaggregatedSet's `child`, provided that an
 /// earlier revision in the same slice could serve. A role is unusable if it has no ready group, and
 /// is failing, is stalled or lacks capacity.
 ///
 /// The earlier revision may then reclaim capacity even from the ready groups of `child`, because
 /// they serve nothing without that role.
-pub fn has_unusable_role(child: &Lws, cache: &Cache) -> bool {
-    let is_unusable = |role: &Lws| {
+pub fn unusable_roles<'a>(child: &'a Lws, cache: &'a Cache) -> Vec<&'a Lws> {
+    let is_unusable = |role: &&Lws| {
         role.status.ready_replicas == 0
             && (role.role_failing_since().is_some()
                 || (!role.was_role_ever_available() && is_stalled(role, cache))
                 || UnscheduledRole::of(role, cache) == Some(UnscheduledRole::LacksCapacity))
     };
-    required_roles(child, cache).any(is_unusable) && stable_roles(child, cache).next().is_some()
-}
-
-/// Returns whether `group`, of a new revision, may have taken the nodes of an old revision's role.
-/// That is assumed if the old role went down during the rollout, before `group` was scheduled.
-/// Returns false if all other new roles have been available, because the new revision then only
-/// needs `group` to serve.
-// Test: `old_role_crashes_twice_beside_a_hang_on_a_full_pool`.
-pub(super) fn took_nodes_of_old_role(group: &Group, child: &Lws, cache: &Cache) -> bool {
-    let pending = child.meta.creation_timestamp..=group.placed_at();
-    let went_down = |old: &Lws| {
-        let since = old.status.record.availability_time.as_ref().map(|it| it.0);
-        old.status.ready_replicas == 0 && pending.contains(&since)
-    };
-    stable_roles(child, cache).any(went_down)
-        && required_roles(child, cache)
-            .any(|role| role.key() != child.key() && !role.was_role_ever_available())
+    let roles = Vec::from_iter(required_roles(child, cache).filter(is_unusable));
+    if roles.is_empty() || stable_roles(child, cache).next().is_none() {
+        return Vec::new();
+    }
+    roles
 }
 
 /// Lists the roles of each earlier revision in the slice of `child` that could serve again. Every
@@ -324,6 +265,12 @@ fn stable_roles<'a>(child: &'a Lws, cache: &'a Cache) -> impl Iterator<Item = &'
 /// needs.
 pub fn has_served(lws: &Lws, key: &str, cache: &Cache) -> bool {
     lws.was_ever_available(key) && required_roles(lws, cache).all(Lws::was_role_ever_available)
+}
+
+/// Returns whether another role that `child` needs in order to serve is failing.
+pub fn needs_failing_role(child: &Lws, cache: &Cache) -> bool {
+    required_roles(child, cache)
+        .any(|it| it.key() != child.key() && it.role_failing_since().is_some())
 }
 
 /// Lists the roles that `child` needs in order to serve: the LeaderWorkerSets with its slice and

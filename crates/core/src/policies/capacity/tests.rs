@@ -227,8 +227,8 @@ fn pod_that_its_volume_holds_back_demands_no_capacity() {
         let message = format!("0/1 nodes are available: {message}.");
         let cache = with_worker(&lws, unschedulable(worker("demo", 0, 1), &message));
         let shortages = Shortages::observe(&lws, &cache);
-        let template = &lws.spec.leader_worker_template;
-        let capacity = CapacityDemand::new(&[&shortages.groups[0]], template, &lws, &cache);
+        let mut capacity = CapacityDemand::new(&[&shortages.groups[0]], &lws.spec, &lws, &cache);
+        capacity.missing.clear();
         assert_eq!(
             capacity != CapacityDemand::default(),
             wants_capacity,
@@ -248,8 +248,46 @@ fn every_non_serving_group_occupies_capacity_while_a_quota_is_exceeded() {
         let lws = demo().size(2).status(status).build();
         let cache = with_worker(&lws, worker("demo", 0, 1).on_node("b").unready());
         let group = NonServingGroup::all(&lws, &cache).next().unwrap();
-        let capacity = CapacityDemand::new(&[], &lws.spec.leader_worker_template, &lws, &cache);
+        let capacity = CapacityDemand::new(&[], &lws.spec, &lws, &cache);
         assert_eq!(capacity.could_use(&group.members), expected, "{exceeded}");
+    }
+}
+
+#[test]
+fn capacity_must_complete_a_group_of_each_demand() {
+    use super::{GroupRequests, completes};
+
+    let set = |size, limits: serde_json::Value| {
+        let containers = json!([{"name": "c", "resources": {"limits": limits}}]);
+        let pod = json!({"spec": {"containers": containers}});
+        let template = json!({"leaderTemplate": pod, "workerTemplate": pod});
+        let status = json!({"conditions": crate::testing::parse_conditions("QuotaExceeded=True")});
+        let spec = json!({"leaderWorkerTemplate": template});
+        demo().spec(spec).size(size).status(status).build()
+    };
+    let gpus = |count: u32| json!({"a.io/gpu": count});
+    let with_nics = json!({"a.io/gpu": 4, "a.io/nic": 1});
+    // The old group has two pods with 4 GPUs each, and a quota rejects the new leaders.
+    let old = set(2, gpus(4));
+    let cache = with_worker(&old, worker("demo", 0, 1).on_node("b").unready());
+    let group = NonServingGroup::all(&old, &cache).next().unwrap().members;
+    for (case, new, roles, expected) in [
+        ("same requests", set(2, gpus(4)), 1, true),
+        ("one more pod", set(3, gpus(4)), 1, false),
+        ("more, but smaller pods", set(4, gpus(2)), 1, true),
+        ("larger pods", set(2, gpus(8)), 1, false),
+        ("another kind of device", set(2, with_nics), 1, false),
+        ("no devices", set(2, json!({})), 1, true),
+        ("no devices, one more pod", set(3, json!({})), 1, false),
+        ("two roles", set(2, gpus(4)), 2, false),
+    ] {
+        let demand = CapacityDemand::new(&[], &new.spec, &new, &cache);
+        let holders = [(&group, &GroupRequests::of(&old.spec))];
+        assert_eq!(
+            completes(&vec![&demand; roles], &holders),
+            expected,
+            "{case}"
+        );
     }
 }
 

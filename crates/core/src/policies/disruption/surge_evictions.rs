@@ -113,12 +113,14 @@ pub(crate) struct EvictionGroup {
     /// eviction.
     pub newly_unready_until: Option<Timestamp>,
     pub placement: Placement,
+    /// Whether the group [is loading](Group::is_loading), if it is not ready.
+    pub is_loading: bool,
     /// Whether some pods of the group occupy nodes or quota, and the others lack capacity.
     pub is_partially_scheduled: bool,
     /// Whether the group serves, or its revision has been available.
     pub has_proven_revision: bool,
-    /// Whether a user's Service selects this unavailable Ordinal group by its name or index, so
-    /// that no other group can stand in for it.
+    /// Whether a user's Service selects this Ordinal group by its name or index, so that no other
+    /// group can stand in for it. Such a group gets no surge group, which could take its nodes.
     pub has_own_service: bool,
     /// The time from which a stuck pod, or a pod on a lost node, [blocks the
     /// replacement](crate::cache::Cache::blocks_replacement_at) of this Ordinal group. `None` for a
@@ -200,6 +202,7 @@ impl SurgeEvictions {
     /// Returns whether the leader of `group` has a valid eviction-request annotation.
     pub(crate) fn is_marked(&self, group: &EvictionGroup, timers: &Timers) -> bool {
         !self.wait.is_zero()
+            && !group.has_own_service
             && timers.is_before(self.mark_expiry(group))
             && !group
                 .marked_at
@@ -233,7 +236,7 @@ impl SurgeEvictions {
     /// Returns whether a stuck or lost pod keeps an Ordinal group from being recreated, so that the
     /// group gets a surge group.
     pub(crate) fn cannot_return(&self, group: &EvictionGroup, timers: &Timers) -> bool {
-        !self.wait.is_zero() && timers.has_passed(group.cannot_return_at)
+        !self.wait.is_zero() && !group.has_own_service && timers.has_passed(group.cannot_return_at)
     }
 
     /// Returns whether the set has a surge group for an eviction, or would get one if no rollout
@@ -271,7 +274,7 @@ impl SurgeEvictions {
     pub(crate) fn stage(&self, leader: &Pod, timers: &Timers) -> Option<SurgeEvictionStage> {
         let group = self.group(&leader.key().name)?;
         // Test: `newly_unready_group_waits_for_a_surge_group_like_a_ready_one`.
-        if self.wait.is_zero() || !group.may_serve(timers) {
+        if self.wait.is_zero() || group.has_own_service || !group.may_serve(timers) {
             return None;
         }
         if !self.is_marked(group, timers) {

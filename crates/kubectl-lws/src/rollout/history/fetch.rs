@@ -8,6 +8,7 @@ use kube::api::Patch;
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::{LeaderWorkerSet, LeaderWorkerSetSpec};
 use lws_api::names::label;
+use lws_api::record::StatusRecord;
 use lws_core::controllers::disaggregatedset::children::DsChildren;
 use lws_core::controllers::disaggregatedset::revision::{history as ds_history, undo_patch};
 use lws_core::controllers::leaderworkerset::template::history as lws_history;
@@ -51,11 +52,17 @@ fn to_model<K, T: From<K>>(objects: Vec<K>) -> Vec<Arc<T>> {
 
 fn from_lws(lws: &Lws, revisions: &[Arc<Revision>], leaders: &[Arc<Pod>]) -> History {
     let stored = lws_history::entries(lws, revisions, leaders);
+    let current = stored
+        .iter()
+        .filter(|it| it.is_current)
+        .map(|it| it.revision.key());
+    let previous = previous(&lws.status.record, current);
     let entries = stored.iter().map(|entry| Entry {
         revision: entry.revision.number,
         hash: entry.revision.key().to_owned(),
         is_current: entry.is_current,
         is_in_use: entry.groups > 0,
+        is_previous: previous == Some(entry.revision.key()),
         change_cause: entry.revision.change_cause().map(str::to_owned),
         templates: Ok(templates(&entry.spec)),
         undo: Ok(Patch::Json(lws_history::undo_patch(lws, entry))),
@@ -66,6 +73,14 @@ fn from_lws(lws: &Lws, revisions: &[Arc<Revision>], leaders: &[Arc<Pod>]) -> His
         partition: effective_partition(&lws.spec),
         is_paused: state::is_lws_paused(&lws.meta),
     }
+}
+
+/// Returns the hash of the latest revision that has finished its rollout, other than the `current`
+/// ones.
+fn previous<'a>(record: &StatusRecord, current: impl Iterator<Item = &'a str>) -> Option<&str> {
+    let current = Vec::from_iter(current);
+    let mut finished = record.finished_revisions.iter().map(String::as_str);
+    finished.find(|it| !current.contains(it))
 }
 
 /// Returns the fields that a revision stores, without the strategic merge `$patch` directives.
@@ -82,11 +97,16 @@ fn templates(spec: &LeaderWorkerSetSpec) -> Value {
 fn from_ds(ds: &Ds, children: &DsChildren, revisions: &[Arc<Revision>]) -> History {
     let stored = ds_history::list(ds, children, revisions);
     let current = stored.iter().find(|entry| entry.is_current);
+    let previous = previous(
+        &ds.status.record,
+        current.iter().map(|it| it.revision.as_str()),
+    );
     let entries = stored.iter().map(|entry| Entry {
         revision: entry.number,
         hash: entry.revision.clone(),
         is_current: entry.is_current,
         is_in_use: entry.is_in_use,
+        is_previous: previous == Some(&entry.revision),
         change_cause: entry
             .object
             .as_deref()

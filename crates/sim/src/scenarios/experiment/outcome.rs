@@ -6,7 +6,7 @@ use std::fmt;
 use jiff::SignedDuration;
 use lws_api::names::ds_label;
 
-use super::{Experiment, Incident, NEIGHBOR, UNSCHEDULABLE};
+use super::{Experiment, Incident, NEIGHBOR, OVERSIZED, REPELLING, UNSCHEDULABLE};
 use crate::actors::kubelet::is_condition_true;
 use crate::actors::placement::repels_pods;
 use crate::actors::scheduler::{is_live, is_unschedulable, node_name};
@@ -410,7 +410,15 @@ fn image(pod: &Value) -> &str {
 }
 
 fn is_good(image: &str) -> bool {
-    ![BROKEN, CRASHING, MISTYPED, UNSCHEDULABLE].contains(&image)
+    let bad = [
+        BROKEN,
+        CRASHING,
+        MISTYPED,
+        OVERSIZED,
+        REPELLING,
+        UNSCHEDULABLE,
+    ];
+    !bad.contains(&image)
 }
 
 fn is_neighbor(pod: &Value) -> bool {

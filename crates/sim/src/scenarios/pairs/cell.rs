@@ -8,6 +8,8 @@ use crate::scenarios::experiment::Experiment;
 use crate::scenarios::experiment::Incident::{self, *};
 use crate::scenarios::published::{DEFAULT, SURGE, recommended_overrides, set};
 
+/// The `startupDeadlineSeconds` of a set whose new revision hangs on nodes that the old one needs.
+pub const STARTUP_DEADLINE: u64 = 720;
 /// The seconds to load the model, on any node.
 pub const LOAD: u64 = 120;
 /// The seconds after which a drained node returns, if it does.
@@ -237,6 +239,9 @@ impl Cell {
             // The margins and the length of the run follow from the policies.
             experiment.policies = serde_saphyr::from_str::<Value>(&text).unwrap();
             experiment.overrides = Some(text);
+        }
+        if self.state == State::NewHangs {
+            return experiment.with_startup_deadline(STARTUP_DEADLINE);
         }
         experiment
     }

@@ -8,7 +8,9 @@ use lws_api::names::ds_label;
 use lws_forecast::OVERRIDES_WITH_CAPACITY;
 use serde_json::{Value, json};
 
-use super::cell::{Annotation, Capacity, Cell, Event, LOAD, REPAIR, Shape, State};
+use super::cell::{
+    Annotation, Capacity, Cell, Event, LOAD, REPAIR, STARTUP_DEADLINE, Shape, State,
+};
 use super::properties::{DELAYS, correction_seconds};
 use super::remedy::{self, ensure_available};
 use crate::actors::kubelet::ImageFault::{Crashes, CrashesTimes, Unpullable};
@@ -37,6 +39,8 @@ struct Example {
     /// The number of groups that fit in addition to `capacity`.
     added_groups: i64,
     load: u64,
+    /// The `startupDeadlineSeconds`, if it is not the recommended one.
+    startup_deadline: Option<u64>,
     events: Vec<(u64, Incident)>,
     /// The most seconds for which the model may be down.
     down: u64,
@@ -55,6 +59,7 @@ fn experiment(events: &[(u64, Incident)]) -> Example {
         capacity: Capacity::EachRole,
         added_groups: 0,
         load: LOAD,
+        startup_deadline: None,
         events: events.to_vec(),
         down: 0,
         finishes: true,
@@ -219,7 +224,8 @@ pub fn scenarios() -> Vec<Scenario> {
                 shapes: &[Shape::OneAndTwo],
                 annotation: Annotation::ForFullClusters,
                 capacity: Capacity::None,
-                down: 2 * (LOAD + DELAYS),
+                startup_deadline: Some(STARTUP_DEADLINE),
+                down: STARTUP_DEADLINE + 2 * (LOAD + DELAYS),
                 ..experiment(&[
                     (10, Rollout(BROKEN)),
                     (300, CrashOn(0)),
@@ -270,7 +276,8 @@ pub fn scenarios() -> Vec<Scenario> {
                 shapes: &[Shape::OneAndTwo],
                 annotation: Annotation::ForFullClusters,
                 capacity: Capacity::None,
-                down: LOAD + DELAYS,
+                startup_deadline: Some(STARTUP_DEADLINE),
+                down: STARTUP_DEADLINE + LOAD + DELAYS,
                 ..experiment(&[
                     (10, Rollout(BROKEN)),
                     (300, CrashOn(0)),
@@ -292,12 +299,9 @@ fn failing_old_revision() -> Vec<(&'static str, Example)> {
     let failed_start = LOAD / 2 + DELAYS;
     let beside_a_hang = |failures_before: u32, failures_after: u32, capacity| {
         let first_outage = u64::from(failures_before) * (failed_start + LOAD + DELAYS);
-        // A group that hangs looks as if it were loading, and keeps its nodes for one wait.
-        let waits = if capacity == Capacity::None {
-            2 * WAIT
-        } else {
-            0
-        };
+        // A group that hangs looks as if it were loading, and keeps its nodes until its deadline.
+        let startup_deadline = (capacity == Capacity::None).then_some(STARTUP_DEADLINE);
+        let waits = 2 * startup_deadline.unwrap_or(0);
         let second_outage = REPAIR + u64::from(failures_after) * failed_start + LOAD + DELAYS;
         let mut events = vec![(0, next_starts_fail("v1", failures_before))];
         if failures_before > 0 {
@@ -312,17 +316,18 @@ fn failing_old_revision() -> Vec<(&'static str, Example)> {
         ]);
         Example {
             capacity,
+            startup_deadline,
             down: first_outage + waits + second_outage,
             ..experiment(&events)
         }
     };
-    let fix_without_its_image = |shapes, last_events: &[(u64, Incident)]| {
+    let fix_without_its_image = |shapes, outage, last_events: &[(u64, Incident)]| {
         let events = [
             (0, gone("v1")),
             (0, gone("v2")),
             (10, CrashOn(0)),
             (100, Rollout("v2")),
-            (200, Image("v2", None)),
+            (outage, Image("v2", None)),
         ];
         Example {
             shapes,
@@ -332,14 +337,18 @@ fn failing_old_revision() -> Vec<(&'static str, Example)> {
         }
     };
     vec![
-        // If a failing new revision always lost its nodes, the broken old one would get them.
+        // If a failing new revision lost its nodes at once, the broken old one would get them.
         (
             "fix_outlasts_an_outage_of_its_registry",
-            fix_without_its_image(&[Shape::OneGroup], &[]),
+            fix_without_its_image(&[Shape::OneGroup], 40, &[]),
         ),
         (
             "fix_of_a_role_outlasts_an_outage_of_its_registry_and_waits_for_higher_limits",
-            fix_without_its_image(&[Shape::OneAndOne], &[(SCHEDULING_DEADLINE, limits(1, 1))]),
+            fix_without_its_image(
+                &[Shape::OneAndOne],
+                200,
+                &[(SCHEDULING_DEADLINE, limits(1, 1))],
+            ),
         ),
         (
             "old_group_fails_a_start_before_and_during_a_hang",
@@ -544,7 +553,10 @@ impl Example {
                 annotation: self.annotation,
                 capacity: self.capacity,
             };
-            let set = cell.set();
+            let set = match self.startup_deadline {
+                Some(seconds) => cell.set().with_startup_deadline(seconds),
+                None => cell.set(),
+            };
             let experiment = Experiment {
                 free_pods: set.free_pods + self.added_groups * set.size,
                 load_seconds: self.load,

@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::SignedDuration;
 
-use super::cell::{Annotation, Capacity, Cell, Event, LOAD, REPAIR, State};
+use super::cell::{Annotation, Capacity, Cell, Event, LOAD, REPAIR, STARTUP_DEADLINE, State};
 use super::remedy;
 use crate::invariants::updated::IMAGE;
 use crate::scenarios::differential::check_model_seconds;
@@ -137,7 +137,7 @@ fn recovery(cell: Cell, experiment: &Experiment) -> Option<u64> {
         _ => 0,
     };
     let other_delay = match cell.state {
-        State::NewHangs => experiment.wait()?,
+        State::NewHangs => STARTUP_DEADLINE,
         // Without free capacity, the first drain causes an outage of its own.
         State::SurgeEviction if cell.capacity != Capacity::EachRole => REPAIR + LOAD,
         _ => 0,

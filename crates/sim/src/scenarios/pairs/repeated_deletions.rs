@@ -1,6 +1,6 @@
 //! An experiment in which two rules of lws could delete each other's group again and again.
 
-use super::cell::{Annotation, Capacity, Cell, Event, Shape, State};
+use super::cell::{Annotation, Capacity, Cell, Event, STARTUP_DEADLINE, Shape, State};
 use super::properties::DELAYS;
 use crate::actors::kubelet::{GPU_FAULT_SECONDS, GpuFault};
 use crate::scenarios::experiment::Incident::{Crash, Deletion, Fault, Rollout};
@@ -9,7 +9,7 @@ use crate::scenarios::prelude::{BROKEN, MISTYPED, Scenario, World, ensure};
 
 /// Three groups fill a pool. One group fails to start twice on a node, which is then removed. Later
 /// a bad image is applied, and a healthy group crashes. That group must be back after one load. An
-/// image that hangs first gets `waitForReplacementSeconds`, because it looks like a slow load.
+/// image that hangs first gets `startupDeadlineSeconds`, because it looks like a slow load.
 pub fn scenarios() -> [Scenario; 2] {
     [
         scenario(
@@ -47,13 +47,13 @@ fn scenario(name: &str, image: &'static str) -> Scenario {
                 (600, Rollout(image)),
                 (200, Crash(0, 0)),
             ],
-            ..cell.set()
+            ..cell.set().with_startup_deadline(STARTUP_DEADLINE)
         };
         let case = experiment.with_policies().seed(seed);
         case.check(move |world: &World| {
             let missing = Outcome::of(world, &experiment).missing;
             let crash = experiment.seconds() - experiment.rest();
-            let wait = experiment.wait().filter(|_| image == BROKEN).unwrap_or(0);
+            let wait = if image == BROKEN { STARTUP_DEADLINE } else { 0 };
             let mut later = missing
                 .0
                 .iter()

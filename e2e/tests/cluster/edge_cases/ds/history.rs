@@ -35,8 +35,9 @@ async fn wait_for_history(ctx: &TestContext, expected: &[(i64, &str)]) -> Result
     .await
 }
 
-async fn undo(ctx: &TestContext) -> Result<()> {
-    let output = ctx.plugin(&["rollout", "undo", "dset/llm"]).await?;
+async fn undo(ctx: &TestContext, revision: &str) -> Result<()> {
+    let arguments = ["rollout", "undo", "dset/llm", "--to-revision", revision];
+    let output = ctx.plugin(&arguments).await?;
     ensure!(output.success, "{output:?}");
     Ok(())
 }
@@ -55,7 +56,8 @@ async fn history_is_pruned_and_survives_an_orphaning_deletion() -> Result<()> {
             .await?;
         ctx.create(limited("v3")).await?;
         wait_for_history(ctx, &[(2, "v2"), (3, "v3")]).await?;
-        undo(ctx).await?;
+        // The status, which says which rollouts have finished, was deleted with the set.
+        undo(ctx, "2").await?;
         wait_for_history(ctx, &[(3, "v3"), (4, "v2")]).await
     })
     .await
@@ -83,7 +85,7 @@ async fn undo_keeps_the_groups_of_a_revision_rebuilt_from_its_children() -> Resu
         .await?;
         // Without the ControllerRevision, the old spec must be rebuilt from the old children.
         ctx.delete(Kind::Revision, &first).await?;
-        undo(ctx).await?;
+        undo(ctx, "0").await?;
         ctx.wait_for("only the original pods remain", |state| {
             state.is_ds_available("llm")
                 && state.ds_pod_uids("llm") == pods

@@ -115,7 +115,10 @@ fn min_replicas(retiring: ReplicaCounts, ready: u64, needed: u64) -> u64 {
 // Tests: `unready_old_groups_are_kept_while_new_groups_are_unavailable`,
 // `unready_old_groups_are_retired_for_a_target_that_has_been_available`.
 fn may_retire_unready(rollout: &SliceRollout, bounds: &Bounds) -> bool {
-    if !rollout.roles.iter().any(|role| role.is_starting()) {
+    if rollout.protects_load && !bounds.was_rolled_back {
+        // Test: `old_group_that_loads_is_not_retired`.
+        false
+    } else if !rollout.roles.iter().any(|role| role.is_starting()) {
         // Every new group is available, or none exists yet. Removing the unready old groups lets a
         // corrected template start on a full cluster. Test: `unready_groups_can_be_retired`.
         true

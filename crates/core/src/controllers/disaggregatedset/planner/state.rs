@@ -49,6 +49,8 @@ pub struct SliceRollout {
     /// Whether an old role has [only just](crate::model::recovery) lost its last ready group, and
     /// may still recover.
     pub has_newly_unready_group: bool,
+    /// Whether `maxUnavailable: 0` protects the load of an old group.
+    pub protects_load: bool,
 }
 
 impl SliceRollout {

@@ -19,6 +19,8 @@ pub struct ChildGroup {
     pub placement: Placement,
     /// Whether some of the group's pods have a node while others cannot get one.
     pub is_partially_scheduled: bool,
+    /// Whether the group [is loading](Group::is_loading), if it is not ready.
+    pub is_loading: bool,
     /// True if no deletion, recreation or scale-down is about to remove the group.
     pub will_remain: bool,
 }

@@ -122,6 +122,8 @@ pub struct ChildSummary {
     /// Whether the role or a sub-role has no ready group but may recover, because it [only just
     /// became unready](crate::model::recovery) or is restarting.
     pub has_newly_unready_group: bool,
+    /// Whether an unready group is loading, and `maxUnavailable: 0` protects it.
+    pub protects_load: bool,
     /// Whether this old child is down, and its revision occupies capacity that the new revision
     /// needs.
     pub must_release_capacity: bool,

@@ -138,6 +138,7 @@ pub(super) fn planner_input(
         has_newly_unready_group: revisions
             .old_children()
             .any(|child| child.has_newly_unready_group),
+        protects_load: revisions.old_children().any(|child| child.protects_load),
         has_exiting_pod: slice.children.iter().any(|child| child.has_exiting_pod),
     })
 }

@@ -24,7 +24,7 @@ use crate::status::conditions::{
 };
 use crate::status::message::{CANARY_STOP, MAX_SENTENCES, sentences, with_detail, with_effect};
 use crate::status::progress::exceeded;
-use crate::status::record::{Observations, Stall};
+use crate::status::record::{Observations, Stall, last_two};
 use crate::status::state::{SetFacts, SetState};
 
 /// The maximum number of children that one condition message quotes.
@@ -146,7 +146,14 @@ impl DsHealth {
                 .iter()
                 .any(|it| it.lws.has_surge_eviction()),
         };
-        observed.record(&snapshot.ds.status.record, timers.now)
+        let stored = &snapshot.ds.status.record;
+        let is_finished = observed.is_available && !observed.is_updating;
+        let finished = is_finished.then_some(snapshot.target.revision.as_str());
+        StatusRecord {
+            finished_revisions: last_two(finished, &stored.finished_revisions),
+            served_revisions: last_two(snapshot.serving_target(), &stored.served_revisions),
+            ..observed.record(stored, timers.now)
+        }
     }
 
     fn progressing(&self, stored: &[Condition]) -> DsCondition {

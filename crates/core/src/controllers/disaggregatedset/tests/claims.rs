@@ -5,7 +5,7 @@ use std::sync::Arc;
 use lws_api::names::{annotation, ds_label};
 use serde_json::{Value, json};
 
-use super::fixture::{built_child, child, current_observation, nginx, patched};
+use super::fixture::{child, nginx, patched};
 use super::reconcile::{HASH, Ready, checked_steps, rolling};
 use crate::cache::Cache;
 use crate::controllers::disaggregatedset::DsSnapshot;
@@ -34,6 +34,8 @@ struct Rollout {
     is_deletion_disabled: bool,
     /// A merge patch for the metadata of the claim that an earlier rollout has kept.
     kept_claim: Value,
+    /// `status.record.servedRevisions`.
+    served: Vec<&'static str>,
 }
 
 impl Default for Rollout {
@@ -45,6 +47,7 @@ impl Default for Rollout {
             groups: Ready { old: 0, new: 2 },
             is_deletion_disabled: false,
             kept_claim: json!({}),
+            served: Vec::new(),
         }
     }
 }
@@ -63,6 +66,7 @@ impl Rollout {
         );
         let ds = Arc::make_mut(&mut observed.ds);
         ds.spec = nginx(json!({}), spec_with(self.spec_rules)).spec;
+        ds.status.record.served_revisions = self.served.into_iter().map(String::from).collect();
         let mut capabilities = Capabilities::default();
         capabilities.disabled.claim_deletion = self.is_deletion_disabled;
         let mut cache = Cache::default();
@@ -85,12 +89,18 @@ impl Rollout {
                 .controlled_by("DisaggregatedSet", DS, DS_UID)
                 .labels(json!({ds_label::NAME: DS, ds_label::ROLE: "decode"}))
                 .label(ds_label::SLICE, 0)
+                .label(ds_label::REVISION, revision)
+                .annotation(annotation::DELETE_WHEN_REPLACED, DS_UID)
                 .annotation(annotation::DELETE_WHEN_SCALED, DS_UID);
             cache.put(claim.metadata(patch));
         }
         observed.claims = DsClaims::observe(&observed.ds, &observed.children, &cache);
         observed
     }
+}
+
+fn without_annotation() -> Value {
+    json!({"annotations": {annotation::DELETE_WHEN_REPLACED: null}})
 }
 
 fn claim_deletions(observed: &DsSnapshot) -> Vec<String> {
@@ -106,7 +116,10 @@ fn finished_rollout_deletes_only_claims_that_every_rule_gives_up() {
         [format!("delete PersistentVolumeClaim {OLD_CLAIM}")]
     );
     type Change = fn(&mut Rollout);
-    let reasons_to_keep: [(&str, Change); 14] = [
+    let reasons_to_keep: [(&str, Change); 15] = [
+        ("user keeps the claim", |it| {
+            it.old_claim = without_annotation()
+        }),
         ("spec retains when deleted", |it| {
             it.spec_rules = ["Retain", "Delete"]
         }),
@@ -157,49 +170,6 @@ fn finished_rollout_deletes_only_claims_that_every_rule_gives_up() {
 }
 
 #[test]
-fn abandoned_revision_loses_only_annotated_claims_that_the_policy_gives_up() {
-    // The old child has no group left, and the rollout is not finished.
-    let deletions = |change: fn(&mut Rollout), has_first_served: bool| {
-        let mut rollout = Rollout {
-            spec_rules: ["Delete", "Retain"],
-            old_claim: json!({"annotations": {annotation::DELETE_WHEN_REPLACED: DS_UID}}),
-            groups: Ready { old: 0, new: 1 },
-            ..Rollout::default()
-        };
-        change(&mut rollout);
-        let mut observed = rollout.observe();
-        let available = Vec::from_iter(has_first_served.then_some("a"));
-        let status = json!({"status": {"everAvailableRevisions": available}});
-        for role in ["prefill", "decode"] {
-            let first = patched(&built_child(&observed.ds, 0, "first", role), status.clone());
-            let observation = current_observation(first.replicas(), Vec::new());
-            observed
-                .observations
-                .insert(first.name().clone(), Ok(observation));
-            observed.children.list.push(first);
-        }
-        claim_deletions(&observed)
-    };
-    assert_eq!(
-        deletions(|_| {}, true),
-        [format!("delete PersistentVolumeClaim {OLD_CLAIM}")]
-    );
-    assert_eq!(deletions(|_| {}, false), [""; 0], "no revision has served");
-    type Change = fn(&mut Rollout);
-    let reasons_to_keep: [(&str, Change); 4] = [
-        ("no annotation", |it| it.old_claim = json!({})),
-        ("feature gate is off", |it| it.is_deletion_disabled = true),
-        ("spec retains", |it| it.spec_rules = ["Retain", "Delete"]),
-        ("claim was orphaned", |it| {
-            it.old_claim["ownerReferences"] = Value::Null
-        }),
-    ];
-    for (reason, change) in reasons_to_keep {
-        assert_eq!(deletions(change, true), [""; 0], "{reason}");
-    }
-}
-
-#[test]
 fn claims_are_deleted_after_checks_of_the_cache_and_before_their_child() {
     let steps = checked_steps(&Rollout::default().observe());
     assert_requires_current(Kind::DisaggregatedSet, &steps, Reason::ClaimReplaced);
@@ -234,34 +204,81 @@ fn slice_with_too_many_revisions_loses_its_retired_children_but_no_claim() {
     assert_eq!(claim_deletions(&observed), [""; 0]);
 }
 
+/// The rollout from `old` is not finished, and `gone` has no child.
 #[test]
-fn claim_of_an_earlier_revision_is_deleted_if_it_is_annotated_and_reported_otherwise() {
-    let annotated = json!({"annotations": {annotation::DELETE_WHEN_REPLACED: DS_UID}});
-    let of_other_role = crate::testing::merged(
-        annotated.clone(),
-        json!({"labels": {ds_label::ROLE: "prefill"}}),
-    );
-    for (when_deleted, kept_claim, is_deleted, is_reported) in [
-        ("Delete", annotated.clone(), true, false),
-        ("Delete", json!({}), false, true),
-        ("Delete", of_other_role, false, false),
-        ("Retain", annotated, false, false),
-    ] {
+fn only_the_target_and_the_latest_other_revision_that_served_keep_their_claims() {
+    type Change = fn(&mut Rollout);
+    let cases: [(&str, Change, &[&str]); 10] = [
+        ("old served last", |_| {}, &["gone"]),
+        (
+            "the target has served",
+            |it| it.served = vec![HASH, "old"],
+            &["gone"],
+        ),
+        ("old never served", |it| it.served = vec!["gone"], &["old"]),
+        (
+            "nothing has served",
+            |it| it.served = vec![""],
+            &["gone", "old"],
+        ),
+        ("the history is unknown", |it| it.served = vec![HASH], &[]),
+        (
+            "old still has a group",
+            |it| (it.served, it.groups.old) = (vec!["gone"], 1),
+            &[],
+        ),
+        (
+            "user keeps the claim",
+            |it| it.kept_claim = without_annotation(),
+            &[],
+        ),
+        (
+            "claim was orphaned",
+            |it| it.kept_claim = json!({"ownerReferences": null}),
+            &[],
+        ),
+        (
+            "feature gate is off",
+            |it| it.is_deletion_disabled = true,
+            &[],
+        ),
+        (
+            "spec retains",
+            |it| it.spec_rules = ["Retain", "Delete"],
+            &[],
+        ),
+    ];
+    for (case, change, revisions) in cases {
+        let mut rollout = Rollout {
+            spec_rules: ["Delete", "Retain"],
+            groups: Ready { old: 0, new: 1 },
+            served: vec!["old", "gone"],
+            ..Rollout::default()
+        };
+        change(&mut rollout);
+        let expected = revisions
+            .iter()
+            .map(|it| format!("delete PersistentVolumeClaim data-{DS}-0-{it}-decode-0"));
+        assert_eq!(
+            claim_deletions(&rollout.observe()),
+            Vec::from_iter(expected),
+            "{case}"
+        );
+    }
+}
+
+#[test]
+fn obsolete_claim_without_the_annotation_is_reported() {
+    for (kept_claim, is_reported) in [(without_annotation(), true), (json!({}), false)] {
         let rollout = Rollout {
-            spec_rules: [when_deleted, "Retain"],
+            spec_rules: ["Delete", "Retain"],
+            served: vec![HASH, "old"],
             kept_claim,
             ..Rollout::default()
         };
-        let observed = rollout.observe();
-        let expected =
-            is_deleted.then_some("delete PersistentVolumeClaim data-nginx-disagg-0-gone-decode-0");
-        assert_eq!(claim_deletions(&observed), Vec::from_iter(expected));
-        let events = crate::controllers::disaggregatedset::plan(&observed, crate::testing::NOW)
-            .plan
-            .events;
-        assert_eq!(
-            events.iter().any(|it| it.reason == "ClaimsKept"),
-            is_reported
-        );
+        let planned =
+            crate::controllers::disaggregatedset::plan(&rollout.observe(), crate::testing::NOW);
+        let mut events = planned.plan.events.iter();
+        assert_eq!(events.any(|it| it.reason == "ClaimsKept"), is_reported);
     }
 }

@@ -253,6 +253,7 @@ pub(crate) fn labeled_group(child: &str, ordinal: u32, labels: &[&str]) -> Child
         },
         ordinal: Some(ordinal),
         is_partially_scheduled: false,
+        is_loading: true,
         will_remain: true,
     }
 }

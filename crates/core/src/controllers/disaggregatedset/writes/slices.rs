@@ -13,6 +13,7 @@ use super::builder::{DsWrites, StaleSpecRisk, create_owned};
 use super::in_place;
 use super::patches::PendingPatches;
 use crate::controllers::disaggregatedset::children::DsChild;
+use crate::controllers::disaggregatedset::claims;
 use crate::controllers::disaggregatedset::events;
 use crate::controllers::disaggregatedset::slice::{Scale, SliceAction, SliceEvent, SliceVerdict};
 use crate::controllers::disaggregatedset::sub_roles::{self, SyncStep};
@@ -230,7 +231,7 @@ impl<'a> DsWrites<'a> {
         }
     }
 
-    /// Deletes the PVCs of an old child that was abandoned, or whose rollout has completed. This
+    /// Deletes the PVCs that go with an old child when its rollout has completed. This
     /// must precede the child's deletion, because a failed PVC deletion is retried only while the
     /// child exists.
     // Test: `claims_are_deleted_after_checks_of_the_cache_and_before_their_child`.
@@ -240,37 +241,26 @@ impl<'a> DsWrites<'a> {
         verdict: SliceVerdict,
         slice: &mut SliceWrites<'a, '_>,
     ) {
-        let Some(child) = slice.by_name.get(name).copied() else {
+        let (ds, snapshot) = (self.ds(), self.snapshot);
+        let (Some(child), SliceVerdict::Complete) = (slice.by_name.get(name).copied(), verdict)
+        else {
             return;
         };
-        let Some(deletable) = self.snapshot.claims.of(child) else {
-            return;
-        };
-        let mut claims = BTreeMap::new();
-        if self.snapshot.was_replaced_before_serving(child) {
-            let cause = "its revision was replaced before it served, and whenDeleted is Delete";
-            for claim in &deletable.if_abandoned {
-                claims.insert(claim.meta.key.clone(), (claim, cause));
-            }
-        }
-        if verdict == SliceVerdict::Complete {
-            let cause = "a finished rollout has replaced its revision, and whenDeleted is Delete";
-            for claim in &deletable.after_rollout {
-                claims.insert(claim.meta.key.clone(), (claim, cause));
-            }
-        }
+        let claims = snapshot.claims.after_rollout(ds, child);
         if !claims.is_empty() {
             // Before deleting PVCs, verify that the cached child is up to date. If it was orphaned
             // or scaled up again, it still needs them.
             slice.push(check_owner(Kind::LeaderWorkerSet, &child.lws.meta));
         }
-        for (claim, cause) in claims.into_values() {
-            let intent = Intent::delete_unchanged(Kind::PersistentVolumeClaim, &claim.meta);
-            let step = Step::new(Reason::ClaimReplaced, intent);
-            slice.push(step.report_deletion(self.ds(), "ClaimDeleted", cause));
+        for claim in claims {
+            let cause = "a finished rollout has replaced its revision, and both rules are Delete";
+            slice.push(claims::delete(ds, claim, Reason::ClaimReplaced, cause));
         }
-        let left = self.snapshot.claims.count_left(self.ds(), child);
-        if verdict == SliceVerdict::Complete && left > 0 {
+        let target = &snapshot.target.revision;
+        let left = snapshot
+            .claims
+            .count_left(ds, &snapshot.children, target, child);
+        if left > 0 {
             self.plan
                 .events
                 .push(events::claims_kept(self.ds(), child, left));

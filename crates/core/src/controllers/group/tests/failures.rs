@@ -62,6 +62,27 @@ fn after_start_waits_for_a_pending_worker() {
     assert_recreated(&fixture.reconcile("x-0"), "x-0-1");
 }
 
+#[test]
+fn deleted_worker_of_a_released_group_is_no_failure() {
+    for (released_at, is_failure) in [(-5, false), (-600, true)] {
+        let mut fixture = running_group();
+        let (since, released) = (time(-900).to_string(), time(released_at).to_string());
+        let entries = json!([{
+            "group": "x-1", "replacement": "x-0", "cause": "Eviction", "state": "WaitingForTurn",
+            "since": since, "progressTime": since, "reached": "Scheduled", "releaseTime": released,
+        }]);
+        let annotations = json!({annotation::REPLACEMENTS: entries.to_string()});
+        fixture.edit(
+            Kind::StatefulSet,
+            "x",
+            json!({"metadata": {"annotations": annotations}}),
+        );
+        fixture.terminate(Kind::Pod, "x-0-1");
+        let result = fixture.reconcile("x-0");
+        assert_eq!(!result.steps().is_empty(), is_failure);
+    }
+}
+
 /// Reports the `count`-th restart of the init container `download` or `sidecar` of worker 1, which
 /// failed at second 0.
 fn restart_init(fixture: &mut Fixture, container: &str, count: i32) {

@@ -44,6 +44,9 @@ pub(crate) struct OrdinalGroup {
     pub was_rolled_back: bool,
     /// Whether the group is old and cannot serve, and a new group needs its capacity.
     pub must_release_capacity: bool,
+    /// Whether the group is old and unready, and `maxUnavailable: 0` protects it like a group that
+    /// serves: it may still become ready, or its capacity is too little for a new group.
+    pub keeps_capacity: bool,
 }
 
 /// Returns a group for each leader with a valid index. `is_waiting` tells whether a leader's group
@@ -58,6 +61,10 @@ pub(crate) fn groups(
     let rolled_back = snapshot.rollback(revision_key).rolled_back;
     let reclaimable = snapshot.reclaimable(revision_key, timers).into_iter();
     let reclaimable: BTreeSet<&Uid> = reclaimable.map(|leader| &leader.meta.uid).collect();
+    let non_serving = &snapshot.non_serving_groups;
+    let recovering = non_serving.recovering(revision_key, timers);
+    let recovering: BTreeSet<&Uid> = recovering.map(|leader| &leader.meta.uid).collect();
+    let is_protected = snapshot.lws.starts_new_groups_first();
     let group = |leader: &Arc<Pod>| {
         let index = leader.meta.group_index()?;
         let view = snapshot.group(leader);
@@ -83,6 +90,10 @@ pub(crate) fn groups(
             is_exhausted: leader.is_exhausted(),
             was_rolled_back: rolled_back.contains(leader.meta.label(label::REVISION)),
             must_release_capacity: reclaimable.contains(&leader.meta.uid),
+            keeps_capacity: is_protected
+                && !leader.is_exhausted()
+                && !reclaimable.contains(&leader.meta.uid)
+                && (recovering.contains(&leader.meta.uid) || non_serving.needs_more_capacity),
         })
     };
     snapshot.leaders.iter().filter_map(group).collect()
@@ -110,7 +121,8 @@ pub(crate) fn states(groups: &[OrdinalGroup], replicas: u32) -> GroupStates {
                 is_ready: group.health.is_serving() && !awaits_min_ready && !is_mixed,
                 is_updated: group.has_updated_leader,
                 is_exhausted: group.is_exhausted,
-                may_be_serving: matches!(group.health, Health::LeaderOnlyReady | Health::Failed)
+                may_be_serving: (matches!(group.health, Health::LeaderOnlyReady | Health::Failed)
+                    || (group.keeps_capacity && !group.health.is_serving()))
                     && !group.has_updated_leader
                     && !group.was_rolled_back,
                 // Never delete a ready group to free its capacity, because the rollout relies on it
@@ -133,7 +145,9 @@ pub(crate) fn sts_state(
     timers: &Timers,
 ) -> StsState {
     let workload = LeaderWorkload::from(sts);
-    let may_replace = !snapshot.lets_old_groups_restart(revision_key, timers);
+    let non_serving = &snapshot.non_serving_groups;
+    let may_replace =
+        !snapshot.lets_old_groups_restart(revision_key) && !non_serving.needs_more_capacity;
     StsState {
         replicas: unsigned(sts.replicas),
         partition: unsigned(effective_partition(sts)),
@@ -145,19 +159,9 @@ pub(crate) fn sts_state(
         on_delete: sts.on_delete,
         is_unobserved: !sts.is_observed(),
         is_edited: is_edited(snapshot, revision_key),
-        // Report no lack of capacity while the old groups have only just become unready. Surge
-        // groups can be pending for days, and one failed probe would otherwise get an old group
-        // replaced.
-        // Test: `old_group_keeps_its_nodes_during_its_first_unready_minute`.
-        surge_lacks_capacity: may_replace
-            && surge_lacks_capacity(snapshot, limits, revision_key)
-            && !snapshot
-                .non_serving_groups
-                .may_all_recover(revision_key, timers),
+        surge_lacks_capacity: may_replace && surge_lacks_capacity(snapshot, limits, revision_key),
         old_groups_cannot_serve: may_replace
-            && snapshot
-                .non_serving_groups
-                .are_all_down_for_good(revision_key, limits.desired_replicas),
+            && non_serving.are_all_down_for_good(revision_key, limits.desired_replicas, timers),
         rejects_old_leaders: rejects_old_leaders(snapshot, sts, revision_key),
         is_rollback: snapshot.rollback(revision_key).is_rollback,
     }

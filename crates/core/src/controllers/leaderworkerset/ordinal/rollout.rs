@@ -52,8 +52,7 @@ pub struct StsState {
     /// it replaces.
     pub is_rollback: bool,
     /// Whether every surge group is unschedulable or blocked by a ResourceQuota, so that unready
-    /// old groups may be replaced without surge. Stays false while all those old groups [may still
-    /// recover](crate::model::recovery).
+    /// old groups may be replaced without surge.
     pub surge_lacks_capacity: bool,
     /// Whether there are unready old groups below `spec.replicas`, and all of them [cannot
     /// serve](crate::policies::capacity::cannot_serve). False if one is merely loading or has a
@@ -88,7 +87,9 @@ pub struct GroupState {
     /// Whether the group exceeded its restart limit, and is no longer recreated.
     pub is_exhausted: bool,
     /// Whether the group is old and unready, but its leader is Ready and so gets requests. The
-    /// group may still answer them, for example if only a worker's sidecar is unready.
+    /// group may still answer them, for example if only a worker's sidecar is unready. Under
+    /// `maxUnavailable: 0`, this is also set for an old group that keeps its capacity, such as one
+    /// that is loading.
     pub may_be_serving: bool,
     /// Whether the group is old and [does not serve](crate::policies::capacity::NonServingGroup),
     /// and must be deleted because a new group needs its capacity.
@@ -309,9 +310,7 @@ impl Rollout<'_> {
         let desired = self.limits.desired_replicas;
         let replicas = if self.replicas < desired {
             desired
-        } else if self.has_only_old_surge()
-            || (current.old_groups_cannot_serve && self.floor >= desired)
-        {
+        } else if self.has_only_old_surge() || self.must_replace_in_place(current) {
             // Add no surge group if no desired group needs an update. Also add none if the old
             // groups cannot serve and `maxUnavailable` is 0, because they are then replaced on
             // their own nodes.
@@ -412,7 +411,7 @@ impl Rollout<'_> {
     fn replaces_in_place(self, current: StsState) -> bool {
         let desired = self.limits.desired_replicas;
         let updatable = self.limits.user_partition..desired;
-        if self.floor < desired {
+        if self.floor < desired && !self.must_replace_in_place(current) {
             return false;
         }
         if self.replicas == desired {
@@ -422,11 +421,22 @@ impl Rollout<'_> {
         let groups = || self.groups.values();
         let is_needed =
             groups().all(|it| it.is_down()) && groups().any(|it| it.must_release_capacity);
+        // A crashing group is missing between two starts. Its index must be updated then, before
+        // the surge group takes its nodes.
+        let has_down_group = current.old_groups_cannot_serve
+            || count(self.groups, updatable, |it| it.is_old() && it.is_down()) > 0;
         (current.surge_lacks_capacity || is_needed)
             && count(self.groups, desired..self.replicas, |group| group.is_ready) == 0
-            && count(self.groups, updatable, |group| {
-                group.is_old() && group.is_down()
-            }) > 0
+            && has_down_group
+    }
+
+    /// Returns whether the old groups cannot serve, and `maxUnavailable` is 0. During a scale-up, the
+    /// floor does not show the latter, because it counts from the old size.
+    // Test: `scaling_beside_a_mistyped_tag`.
+    fn must_replace_in_place(self, current: StsState) -> bool {
+        let has_no_slack =
+            self.floor >= self.limits.desired_replicas || self.limits.max_unavailable == 0;
+        current.old_groups_cannot_serve && has_no_slack
     }
 
     /// Returns how many groups the rollout must keep, counting old groups and ready new groups

@@ -51,7 +51,14 @@ impl SurgeInput<'_, '_> {
                 replacements,
             };
         }
-        let replicas = self.needed(&replacements).max(limits.desired_replicas);
+        // A rollout that has reached the user's partition keeps its surge groups, which now become
+        // replacements.
+        let kept = if phase == RolloutRestriction::AtRest && self.current.eviction_surge == 0 {
+            step.replicas
+        } else {
+            limits.desired_replicas
+        };
+        let replicas = self.needed(&replacements).max(kept);
         Surge {
             next: RolloutStep { replicas, ..step },
             eviction_surge: replicas - limits.desired_replicas,
@@ -120,7 +127,14 @@ impl SurgeInput<'_, '_> {
         {
             return RolloutRestriction::Active;
         }
-        if step.replicas <= desired || self.current.eviction_surge > 0 {
+        // Test: `drain_beside_a_partition_gets_a_replacement`.
+        let is_held_in_drain = self.is_at_partition()
+            && self
+                .context
+                .snapshot
+                .surge_evictions
+                .needs_surge_group(timers);
+        if step.replicas <= desired || self.current.eviction_surge > 0 || is_held_in_drain {
             return RolloutRestriction::AtRest;
         }
         // A rollout keeps its surge groups until the last new group is ready. They may occupy the

@@ -14,7 +14,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use lws_api::names::{ds_label, label};
+use lws_api::names::{annotation, ds_label, label};
 use lws_api::template::ClaimTemplate;
 use serde_json::{Value, json};
 
@@ -184,11 +184,15 @@ fn update(lws: &Lws, retention: &Retention, claim: &VolumeClaim, should_annotate
     // In a merge patch, null removes the annotation.
     let annotation = if should_annotate { Some(value) } else { None };
     let mut annotations = BTreeMap::from([(key, annotation)]);
-    // Annotate a claim only when it is adopted, so that a user can remove the annotation to keep it.
-    // Test: `rollouts_keep_only_the_claims_of_the_previous_revision`.
-    let is_adopted =
-        retention.policy.when_deleted && !claim.meta.is_controlled_by(&policy_owner.uid);
-    if is_adopted && retention.parent.is_some() {
+    // A user removes the annotation to keep a claim. So do not annotate a claim again that lacks it,
+    // but already has the labels of an earlier update.
+    // Test: `kept_claim_outlasts_an_adoption`.
+    let is_kept = claim.meta.labels.get(ds_label::NAME).is_some()
+        && claim
+            .meta
+            .annotation(annotation::DELETE_WHEN_REPLACED)
+            .is_empty();
+    if retention.policy.when_deleted && retention.parent.is_some() && !is_kept {
         let (key, value) = state::encode_deleted_when_replaced(policy_owner);
         annotations.insert(key, Some(value));
     }

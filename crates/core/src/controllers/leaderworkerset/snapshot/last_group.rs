@@ -118,7 +118,7 @@ fn is_blocked(
         return false;
     }
     let waiting = Vec::from_iter(shortages.groups.iter().filter(|it| is_current(&it.members)));
-    let demand = CapacityDemand::new(&waiting, &lws.spec.leader_worker_template, lws, cache);
+    let demand = CapacityDemand::new(&waiting, &lws.spec, lws, cache);
     let mut serving = ready
         .iter()
         .chain(&unready)

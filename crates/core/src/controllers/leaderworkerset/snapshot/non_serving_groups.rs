@@ -8,15 +8,17 @@ use jiff::Timestamp;
 use lws_api::names::label;
 
 use crate::cache::Cache;
-use crate::model::Timers;
+use crate::controllers::stored_revisions::{by_key, restore};
 use crate::model::numbers::count;
-use crate::model::{Cause, Lws, Pod, recovery};
+use crate::model::recovery::ROLLOUT_TOLERANCE;
+use crate::model::{Cause, Group, Lws, Pod, Timers, recovery};
 use crate::policies::capacity::{
-    CapacityDemand, FailedRevision, NonServingGroup, Shortages, selects_no_node,
+    CapacityDemand, FailedRevision, GroupRequests, NonServingGroup, Shortages, completes,
+    selects_no_node,
 };
 
 /// The unready groups of a LeaderWorkerSet that occupy capacity. Empty unless some pod of the set
-/// cannot start or lacks capacity, or a revision is failing.
+/// cannot start or lacks capacity, a revision is failing, or groups are being replaced in place.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct NonServingGroups {
     groups: Vec<RetirementCandidate>,
@@ -27,19 +29,29 @@ pub struct NonServingGroups {
     pub(crate) selects_no_node: bool,
     /// Whether `failed` has the revision of every leader, and of their StatefulSet or Deployment.
     have_all_failed: bool,
+    /// The capacity that the groups of the current revision wait for.
+    demand: CapacityDemand,
+    /// The requests of each revision that has been available.
+    requests: BTreeMap<String, GroupRequests>,
+    /// Whether a group of the spec requests more than one of the revision that was available last,
+    /// and so cannot replace it on its own nodes.
+    pub(crate) needs_more_capacity: bool,
 }
 
 #[derive(Clone, Debug, PartialEq)]
 struct RetirementCandidate {
-    leader: Arc<Pod>,
+    members: Group,
     /// Whether the group [cannot serve](crate::policies::capacity::cannot_serve), for example
     /// because of a bad image, and its leader is not Ready.
     cannot_serve: bool,
-    /// Whether a group of the current revision waits for capacity that this group occupies.
-    occupies_needed_capacity: bool,
-    /// If the group has only just become unready, the time until which a rollout expects it to
-    /// recover.
-    newly_unready_until: Option<Timestamp>,
+    is_loading: bool,
+    failing_since: Option<Timestamp>,
+}
+
+impl RetirementCandidate {
+    fn revision(&self) -> &str {
+        self.members.leader.meta.label(label::REVISION)
+    }
 }
 
 impl NonServingGroups {
@@ -57,53 +69,57 @@ impl NonServingGroups {
         if only_lack_sandboxes
             && *shortages == Shortages::default()
             && lws.status.failing_revisions.is_empty()
+            && !rolls_out_in_place(lws, cache)
         {
             return Self::default();
         }
         let workload = cache.leader_workload(lws);
         let revision = workload.map_or("", |it| it.label(label::REVISION));
-        let is_current = |leader: &Pod| leader.meta.label(label::REVISION) == revision;
         let mut waiting = Vec::from_iter(&shortages.groups);
-        waiting.retain(|shortage| is_current(&shortage.members.leader));
-        let groups = Vec::from_iter(NonServingGroup::all(lws, cache));
-        let demand = if groups.iter().all(|group| is_current(&group.members.leader)) {
-            CapacityDemand::default()
-        } else {
-            CapacityDemand::new(&waiting, &lws.spec.leader_worker_template, lws, cache)
-        };
+        waiting.retain(|it| it.members.leader.meta.label(label::REVISION) == revision);
         let failed = BTreeMap::from_iter(lws.status.failing_revisions.iter().filter_map(|it| {
             let failed = FailedRevision::observe(lws, &it.revision, cache)?;
             Some((it.revision.clone(), failed))
         }));
-        let leaders = cache.leaders_of(lws.key());
-        let revisions = leaders.map(|it| it.meta.label(label::REVISION));
-        let have_all_failed = [revision]
-            .into_iter()
-            .chain(revisions)
-            .all(|it| failed.contains_key(it));
-        let entries = groups.into_iter().map(|group| RetirementCandidate {
-            cannot_serve: group.cannot_serve && !group.members.leader.ready,
-            occupies_needed_capacity: demand.could_use(&group.members),
-            newly_unready_until: recovery::rollout_deadline(
-                &group.members.leader,
-                &group.members.workers,
-            ),
-            leader: group.members.leader,
-        });
+        let leaders = || cache.leaders_of(lws.key());
+        let has_failed = |leader: &Pod| failed.contains_key(leader.meta.label(label::REVISION));
+        let groups = Vec::from_iter(leaders().filter_map(|leader| {
+            if !cache.is_member(lws, leader) {
+                return None;
+            }
+            // A crashing group is nearly always loading, so its capacity must change hands while it
+            // terminates or its successor waits.
+            let (members, cannot_serve) = match NonServingGroup::of(leader, lws, cache) {
+                Some(group) => (group.members, group.cannot_serve && !leader.ready),
+                None if has_failed(leader) => (cache.group(leader), false),
+                None => return None,
+            };
+            Some(RetirementCandidate {
+                is_loading: members.is_loading(lws),
+                failing_since: lws.failing_since(leader.meta.label(label::REVISION)),
+                members,
+                cannot_serve,
+            })
+        }));
+        let requests = requests_of_available_revisions(lws, cache);
+        let last_available = lws.status.ever_available_revisions.first();
         Self {
-            groups: entries.collect(),
-            failed,
             selects_no_node: !waiting.is_empty()
                 && !lws.was_ever_available(revision)
                 && selects_no_node(lws, cache),
-            have_all_failed,
+            have_all_failed: failed.contains_key(revision) && leaders().all(|it| has_failed(it)),
+            demand: if groups.iter().all(|it| it.revision() == revision) {
+                CapacityDemand::default()
+            } else {
+                CapacityDemand::new(&waiting, &lws.spec, lws, cache)
+            },
+            needs_more_capacity: last_available
+                .and_then(|key| requests.get(key))
+                .is_some_and(|old| GroupRequests::of(&lws.spec).exceeds(old)),
+            requests,
+            groups,
+            failed,
         }
-    }
-
-    /// Returns whether `revision` [has failed](FailedRevision), and must release its capacity.
-    pub(crate) fn releases_capacity(&self, revision: &str, timers: &Timers) -> bool {
-        let failed = self.failed.get(revision);
-        failed.is_some_and(|it| it.must_release_capacity(timers))
     }
 
     /// Returns the latest time at which a revision other than `revision` [failed](FailedRevision).
@@ -112,33 +128,43 @@ impl NonServingGroups {
         old.map(|(_, it)| it.since).max()
     }
 
+    /// Returns whether `group` is not expected to serve. If its revision has been available, a
+    /// container that cannot start gets a minute, and a crashing group every load that it begins.
     fn is_down_for_good(&self, group: &RetirementCandidate, timers: &Timers) -> bool {
-        group.cannot_serve
-            || self.releases_capacity(group.leader.meta.label(label::REVISION), timers)
+        if !self.requests.contains_key(group.revision()) {
+            group.cannot_serve
+        } else if group.cannot_serve {
+            let since = group.failing_since;
+            since.is_some_and(|it| timers.has_expired(it, ROLLOUT_TOLERANCE))
+        } else {
+            !group.is_loading && self.failed.contains_key(group.revision())
+        }
     }
 
-    /// Returns whether there are unready old groups below the index `desired`, and each of them is
-    /// unable to serve or has a failed revision. A group is old if its revision is not `revision`.
-    ///
-    /// This decides how a rollout begins, so a failed revision gets no minute to recover. A surge
-    /// group would otherwise take the capacity of an index between two of its starts.
+    /// Returns the leaders of the old groups that are unready, but may become ready on their nodes.
+    /// Omits those of a revision that was replaced before it served, if another one has served.
+    pub(crate) fn recovering(&self, revision: &str, timers: &Timers) -> impl Iterator<Item = &Pod> {
+        self.old(revision)
+            .filter(|it| self.requests.is_empty() || self.requests.contains_key(it.revision()))
+            .filter(|it| (it.is_loading || it.cannot_serve) && !self.is_down_for_good(it, timers))
+            .map(|it| &*it.members.leader)
+    }
+
+    /// Returns whether there are unready old groups below the index `desired`, and none of them is
+    /// expected to serve. A group is old if its revision is not `revision`.
     // Test: `early_fix_takes_the_index_of_a_crashing_group`.
-    pub(crate) fn are_all_down_for_good(&self, revision: &str, desired: u32) -> bool {
+    pub(crate) fn are_all_down_for_good(
+        &self,
+        revision: &str,
+        desired: u32,
+        timers: &Timers,
+    ) -> bool {
         let is_desired =
-            |group: &&RetirementCandidate| group.leader.meta.group_index() < Some(desired);
-        let has_failed =
-            |leader: &Pod| self.failed.contains_key(leader.meta.label(label::REVISION));
+            |group: &&RetirementCandidate| group.members.leader.meta.group_index() < Some(desired);
         let mut groups = self.old(revision).filter(is_desired).peekable();
         // Between two starts, a crashing group may have no pods.
         (groups.peek().is_some() || self.have_all_failed)
-            && groups.all(|group| group.cannot_serve || has_failed(&group.leader))
-    }
-
-    /// Returns whether old groups with an unready leader exist, and all of them became unready so
-    /// recently that they may still recover.
-    pub(crate) fn may_all_recover(&self, revision: &str, timers: &Timers) -> bool {
-        let mut groups = self.old(revision).filter(|it| !it.leader.ready).peekable();
-        groups.peek().is_some() && groups.all(|group| timers.is_before(group.newly_unready_until))
+            && groups.all(|group| self.is_down_for_good(group, timers))
     }
 
     /// Counts the unready groups whose revision is not `revision`.
@@ -156,20 +182,49 @@ impl NonServingGroups {
         revision: &str,
         rolled_back: &BTreeSet<&str>,
         timers: &Timers,
-    ) -> impl Iterator<Item = &Pod> {
-        let stays_down = move |it: &RetirementCandidate| {
-            rolled_back.contains(it.leader.meta.label(label::REVISION))
-                && !timers.is_before(it.newly_unready_until)
+    ) -> Vec<&Pod> {
+        let stays_down = |it: &RetirementCandidate| {
+            let until = recovery::rollout_deadline(&it.members.leader, &it.members.workers);
+            rolled_back.contains(it.revision()) && !timers.is_before(until)
         };
-        self.old(revision)
-            .filter(move |it| {
-                it.occupies_needed_capacity && (self.is_down_for_good(it, timers) || stays_down(it))
-            })
-            .map(|group| &*group.leader)
+        let mut groups = Vec::from_iter(self.old(revision).filter(|it| {
+            self.demand.could_use(&it.members)
+                && (self.is_down_for_good(it, timers) || stays_down(it))
+        }));
+        // A revision that has been available may recover, so it keeps capacity that is too little
+        // for a new group.
+        // Test: `missing_image_frees_nothing_for_an_update_that_does_not_fit`.
+        let holders = groups
+            .iter()
+            .filter_map(|it| Some((&it.members, self.requests.get(it.revision())?)));
+        if !completes(&[&self.demand], &Vec::from_iter(holders)) {
+            groups.retain(|it| !self.requests.contains_key(it.revision()) || stays_down(it));
+        }
+        groups.into_iter().map(|it| &*it.members.leader).collect()
     }
 
     fn old(&self, revision: &str) -> impl Iterator<Item = &RetirementCandidate> {
-        let groups = self.groups.iter();
-        groups.filter(move |group| group.leader.meta.label(label::REVISION) != revision)
+        self.groups
+            .iter()
+            .filter(move |it| it.revision() != revision)
     }
+}
+
+/// Returns whether an Ordinal rollout with `maxUnavailable: 0` runs no surge group.
+fn rolls_out_in_place(lws: &Lws, cache: &Cache) -> bool {
+    let sts = cache.stateful_set(lws.key());
+    lws.starts_new_groups_first()
+        && sts.is_some_and(|it| it.replicas <= lws.spec.replicas() && !it.is_rollout_complete())
+}
+
+fn requests_of_available_revisions(lws: &Lws, cache: &Cache) -> BTreeMap<String, GroupRequests> {
+    let requests = lws.status.ever_available_revisions.iter().map(|key| {
+        let revision = by_key(cache.revisions_of(lws.key()), &lws.meta.uid, key);
+        let spec = revision.and_then(|it| restore(lws, it).ok());
+        (
+            key.clone(),
+            GroupRequests::of(spec.as_ref().unwrap_or(&lws.spec)),
+        )
+    });
+    requests.collect()
 }

@@ -40,13 +40,7 @@ pub(super) fn report(
             conditions,
         ),
     };
-    let failing = failing_revision(
-        snapshot,
-        summary,
-        revision_key,
-        &status.failing_revisions,
-        timers,
-    );
+    let failing = failing_revision(snapshot, summary, revision_key, &status.failing_revisions);
     let detail = match (detail, failing) {
         // Add the advice to fix or undo the revision only if there is an earlier revision to return
         // to.
@@ -80,7 +74,6 @@ fn failing_revision<'a>(
     summary: &StatusSummary,
     key: &str,
     failing: &'a [FailingRevision],
-    timers: &Timers,
 ) -> Option<(&'a FailingRevision, String)> {
     let lws = &snapshot.lws;
     let may_be_reclaimed =
@@ -92,14 +85,17 @@ fn failing_revision<'a>(
         let mut remedy = format!("Revision {key} is failing; fix or undo it");
         if snapshot.surge_evictions.is_beside_failed_rollout {
             remedy.push_str(", or end the evictions so that it is tried again");
+        } else if summary.unschedulable.is_some() || lws.exceeds_quota() {
+            // A failing revision gets no capacity from an old one, but a restart makes a new revision.
+            // Test: `neither_revision_can_start`.
+            remedy.push_str(", or try it again with `kubectl lws rollout restart`");
         }
         return Some((new, remedy));
     }
     let old = failing.iter().find(|it| it.revision != key)?;
     let mut leaders = snapshot.leaders.iter();
     let is_down = leaders.any(|it| !it.ready && it.meta.label(label::REVISION) == old.revision);
-    if !is_down || summary.unschedulable.is_none() || !snapshot.lets_old_groups_restart(key, timers)
-    {
+    if !is_down || summary.unschedulable.is_none() || !snapshot.lets_old_groups_restart(key) {
         return None;
     }
     Some((old, RESTART_TO_REPLACE.to_owned()))

@@ -110,19 +110,34 @@ fn is_failing(revision: &str, snapshot: &LwsSnapshot, second: i64) -> bool {
 }
 
 #[test]
-fn slow_load_is_failing_only_while_an_old_group_needs_its_capacity() {
-    for (groups, second, expected) in [
-        ("old:ready new:loading", 800, false),
-        ("old:unschedulable new:loading", 99, false),
-        ("old:unschedulable new:loading", 100, true),
-        ("old:unschedulable new:pulling", 99, false),
-        ("old:unschedulable new:pulling", 100, true),
-        ("old:unschedulable new:unschedulable", 100, false),
-        ("old:unschedulable new:loading new:ready", 100, false),
-        ("old:ready new:unpullable", 0, true),
+fn load_of_any_length_is_no_failure() {
+    for groups in [
+        "old:unschedulable new:loading",
+        "old:loading new:unschedulable",
     ] {
+        let snapshot = observed(set(json!([entry("other", "CrashLoop", 0)])), groups);
+        for revision in ["old", "new"] {
+            assert!(
+                !is_failing(revision, &snapshot, 100_000),
+                "{revision} in {groups}"
+            );
+        }
+    }
+}
+
+#[test]
+fn new_revision_is_failing_after_a_minute_without_the_capacity_of_the_old_one() {
+    let record = json!({"phase": "Updating", "unscheduledTime": NOW.to_string()});
+    for (groups, second, expected) in [
+        ("new:unschedulable", 59, false),
+        ("new:unschedulable", 60, true),
+        ("old:leaving new:unschedulable", 60, false),
+        ("old:unpullable new:unschedulable", 60, false),
+        ("new:loading new:unschedulable", 60, false),
+    ] {
+        let snapshot = observed(set(json!([])).status(json!({"record": record})), groups);
         assert_eq!(
-            is_new_failing(&observed(set(json!([])), groups), second),
+            is_new_failing(&snapshot, second),
             expected,
             "{groups} {second}"
         );
@@ -130,41 +145,19 @@ fn slow_load_is_failing_only_while_an_old_group_needs_its_capacity() {
 }
 
 #[test]
-fn old_group_is_hung_only_while_nothing_serves_and_a_new_group_needs_its_capacity() {
-    let failing = json!([entry("new", "CrashLoop", 0)]);
-    for (failing, groups, second, expected) in [
-        (json!([]), "old:loading new:unschedulable", 99, false),
-        (json!([]), "old:loading new:unschedulable", 100, true),
-        (json!([]), "old:busy@-500 new:unschedulable", 99, false),
-        (json!([]), "old:busy@-500 new:unschedulable", 100, true),
-        (json!([]), "old:loading", 800, false),
-        (json!([]), "old:loading new:loading", 800, false),
-        (
-            json!([]),
-            "old:loading other:ready new:unschedulable",
-            800,
-            false,
-        ),
-        (failing, "old:loading new:unschedulable", 800, false),
+fn old_group_is_given_up_between_two_starts_or_a_minute_after_it_could_not_start() {
+    for (reason, since, groups, expected) in [
+        ("CrashLoop", -600, "old:loading", false),
+        ("CrashLoop", -1, "old:leaving", true),
+        ("CrashLoop", -1, "old:unschedulable", true),
+        ("CrashLoop", -600, "old:leaving old:ready", false),
+        ("ImagePullError", -59, "old:unpullable", false),
+        ("ImagePullError", -60, "old:unpullable", true),
     ] {
-        let snapshot = observed(set(failing), groups);
-        let is_hung = is_failing("old", &snapshot, second);
-        assert_eq!(is_hung, expected, "{groups} {second}");
-    }
-}
-
-#[test]
-fn slow_load_is_not_failing_while_a_quota_rejects_only_new_groups() {
-    let quota = json!({"conditions": parse_conditions("QuotaExceeded=True")});
-    let full = |replicas: i32| set(json!([])).replicas(replicas).status(quota.clone());
-    for (case, set, expected) in [
-        ("lacks an old group", full(2), true),
-        ("has its old groups", full(1), false),
-        ("replaces them in place", full(2).max_unavailable(1), false),
-        ("within the quota", set(json!([])).replicas(2), false),
-    ] {
-        let snapshot = observed(set, "old:ready new:loading");
-        assert_eq!(is_new_failing(&snapshot, 100), expected, "{case}");
+        let groups_of =
+            observed(set(json!([entry("old", reason, since)])), groups).non_serving_groups;
+        let is_given_up = groups_of.are_all_down_for_good("new", 1, &Timers::new(NOW));
+        assert_eq!(is_given_up, expected, "{reason} since {since}, {groups}");
     }
 }
 
@@ -223,40 +216,13 @@ fn revision_stays_failing_until_a_group_gets_further() {
         ("ImagePullError", "new:loading", false),
         ("CrashLoop", "new:loading@20", true),
         ("CrashLoop", "new:ready@20", false),
-        ("NotReadyInTime", "new:loading@10", true),
-        ("NotReadyInTime", "new:loading@20", false),
+        ("Unschedulable", "new:unschedulable@20", true),
+        ("Unschedulable", "new:loading@20", false),
+        // Earlier releases stored this reason for a load that outlasted the wait.
+        ("NotReadyInTime", "new:loading@10", false),
     ] {
         let snapshot = observed(set(json!([entry("new", reason, 10)])), groups);
         assert_eq!(is_new_failing(&snapshot, 30), expected, "{reason} {groups}");
-    }
-}
-
-#[test]
-fn new_revision_that_could_not_start_is_tried_again_after_an_old_one_that_cannot() {
-    // The old group got its node 100 s into the outage, and the scheduling deadline is 300 s.
-    for (reason, groups, second, expected) in [
-        ("ImagePullError", "old:unpullable@100", 499, true),
-        ("ImagePullError", "old:unpullable@100", 500, false),
-        (
-            "ContainerError",
-            "old:unpullable@100 new:unschedulable",
-            500,
-            false,
-        ),
-        ("CrashLoop", "old:unpullable@100", 500, true),
-        ("ImagePullError", "old:loading@100", 500, true),
-        ("ImagePullError", "old:crashing@100", 500, true),
-        ("ImagePullError", "old:unpullable@100 old:ready", 500, true),
-        (
-            "ImagePullError",
-            "old:unpullable@100 new:unpullable",
-            500,
-            true,
-        ),
-    ] {
-        let failing = json!([entry("new", reason, 10), entry("old", "ImagePullError", 0)]);
-        let is_failing = is_new_failing(&observed(set(failing), groups), second);
-        assert_eq!(is_failing, expected, "{reason} {groups} {second}");
     }
 }
 
@@ -313,44 +279,10 @@ fn failed_start_from_before_the_set_was_available_is_not_consecutive() {
 }
 
 #[test]
-fn hung_group_releases_its_nodes_unless_the_old_revision_failed_first() {
-    for (old_failing_since, expected) in [(1, true), (0, false)] {
-        let set = set(json!([entry("old", "CrashLoop", old_failing_since)]));
-        let snapshot = observed(set, "old:unschedulable new:loading");
-        assert_eq!(
-            is_new_failing(&snapshot, 100),
-            expected,
-            "{old_failing_since}"
-        );
-    }
-}
-
-#[test]
-fn failing_revision_releases_its_capacity_after_a_minute_in_which_nothing_serves() {
-    let (down, serving) = (
-        "old:loading new:unschedulable",
-        "old:loading old:ready new:unschedulable",
-    );
-    for (reason, since, groups, expected) in [
-        ("CrashLoop", -60, down, true),
-        ("ImagePullError", -60, down, true),
-        ("ImagePullError", -59, down, false),
-        ("CrashLoop", -60, serving, false),
-    ] {
-        let set = set(json!([entry("old", reason, since)]));
-        let observed = observed(set, groups).non_serving_groups;
-        assert_eq!(
-            observed.releases_capacity("old", &Timers::new(NOW)),
-            expected,
-            "{reason} since {since}, {groups}"
-        );
-    }
-}
-
-#[test]
 fn old_group_that_goes_down_during_a_rollout_keeps_its_revision() {
     let failing = |revision, since| set(json!([entry(revision, "CrashLoop", since)]));
     let with_policy = |policy: Value| set(json!([])).spec(json!({"capacityPolicy": policy}));
+    let no_deadline = failing("new", 5).spec(json!({"progressDeadlineSeconds": null}));
     let no_reclaims = with_policy(json!({"schedulingDeadlineSeconds": 0}));
     for (case, set, group, expected) in [
         ("restarts", set(json!([])), "old:loading@1", true),
@@ -358,7 +290,12 @@ fn old_group_that_goes_down_during_a_rollout_keeps_its_revision() {
         ("reclaims are off", no_reclaims, "old:loading@1", false),
         ("was down before", set(json!([])), "old:loading@-1", false),
         ("its fix fails", failing("new", 5), "old:loading@-1", true),
-        ("has just failed", failing("old", 50), "old:loading@9", true),
+        (
+            "fix fails, no deadline",
+            no_deadline,
+            "old:loading@-1",
+            true,
+        ),
         ("keeps failing", failing("old", 1), "old:loading@9", false),
         ("failed before", failing("old", -1), "old:loading@9", false),
         ("never available", set(json!([])), "other:loading@1", false),
@@ -370,7 +307,7 @@ fn old_group_that_goes_down_during_a_rollout_keeps_its_revision() {
         ),
     ] {
         assert_eq!(
-            observed(set, group).lets_old_groups_restart("new", &Timers::new(at(100))),
+            observed(set, group).lets_old_groups_restart("new"),
             expected,
             "{case}"
         );
@@ -420,8 +357,14 @@ fn old_template_is_restored_only_for_a_healthy_revision_that_lacks_groups() {
         (
             "no deadline",
             failing().spec(json!({"progressDeadlineSeconds": null})),
-            "old:leaving",
+            "old:ready",
             None,
+        ),
+        (
+            "no deadline, and nothing serves",
+            failing().spec(json!({"progressDeadlineSeconds": null})),
+            "old:leaving",
+            Some(true),
         ),
     ] {
         assert_eq!(
@@ -470,8 +413,9 @@ fn old_template_is_restored_for_a_surge_group_or_a_lasting_fault_until_it_fails_
     ]));
     let other_target = set(json!([entry("other", "CrashLoop", 0)]));
     for (set, template, eviction_surge, groups, second, expected) in [
-        (failing(), "new", 0, "new:loading", 60, true),
-        (failing(), "new", 0, "new:loading", 59, false),
+        (failing(), "new", 0, "new:crashing", 60, true),
+        (failing(), "new", 0, "new:crashing", 59, false),
+        (failing(), "new", 0, "new:loading", 60, false),
         (other_target, "new", 0, "new:loading", 60, false),
         (failing(), "new", 0, "old:ready", 60, false),
         (failing(), "new", 1, "old:ready", 0, true),

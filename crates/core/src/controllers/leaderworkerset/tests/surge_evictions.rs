@@ -187,16 +187,16 @@ fn ordinal_surge_group_stays_while_it_serves_or_the_index_may_still_start() {
     for (desired, eviction_surge, groups, now, later) in [
         (1, 1, "evicted@0 ready", 1, 1),
         (1, 1, "gated ready", 1, 1),
-        (1, 1, "pending unready", 1, 0),
+        (1, 1, "pending unready", 1, 1),
         (1, 1, "unschedulable ready", 1, 1),
         (1, 1, "unschedulable busy", 1, 1),
-        (1, 1, "unschedulable loading", 1, 0),
+        (1, 1, "unschedulable loading", 1, 1),
         (1, 1, "loading ready", 1, 1),
         // A recreated index that is scheduled does not need the nodes of the surge group.
         (1, 1, "loading loading", 1, 1),
         (1, 1, "unready ready", 1, 1),
         (1, 1, "exhausted ready", 1, 1),
-        (1, 1, "exhausted loading", 1, 0),
+        (1, 1, "exhausted loading", 1, 1),
         (1, 1, "just-ready ready", 1, 0),
         // The evicted leader is stuck by then.
         (1, 1, "evicted@-100 pending", 0, 1),

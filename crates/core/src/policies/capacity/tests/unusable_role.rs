@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::cache::Cache;
 use crate::model::Lws;
 use crate::policies::capacity::{
-    cannot_serve, follows_failure_of, has_unusable_role, old_group_lacks_capacity_at,
+    NonServingGroup, follows_failure_of, has_unusable_role, unusable_roles,
 };
 use crate::testing::*;
 
@@ -129,33 +129,15 @@ fn unusable_role_counts_only_beside_an_intact_earlier_revision_of_its_slice() {
     }
 }
 
-/// The new group gets its nodes at second 130.
 #[test]
-fn loading_group_cannot_serve_if_it_took_the_nodes_of_an_old_role() {
-    let down = |since| merged(reports("Available", "False", "r", since), ready(0));
-    for (case, old, decode, expected) in [
-        ("took them", down(120), json!({}), true),
-        ("down before the rollout", down(99), json!({}), false),
-        ("down afterwards", down(131), json!({}), false),
-        ("serves", merged(down(120), ready(1)), json!({}), false),
-        ("fix", merged(down(120), failing(90)), json!({}), false),
-        ("ends the outage", down(120), was_available(), false),
-    ] {
-        let cache = cluster(&[("old-prefill", old), ("new-decode", decode)]);
-        let pod = leader("new-prefill", 0).size(1).revision("v1").on_node("a");
-        let group = cache.group(&pod.created_at(at(130)).unready().shared());
-        let must_release_capacity = cannot_serve(&group, new_prefill(&cache), &cache);
-        assert_eq!(must_release_capacity, expected, "{case}");
-    }
-}
-
-#[test]
-fn exceeded_quota_of_another_child_counts_only_if_that_child_was_available() {
-    for (child, expected) in [("old-decode", true), ("new-decode", false)] {
-        let mut cache = cluster(&[(child, over_quota())]);
-        cache.put(leader("new-prefill", 0).size(1).revision("v1").on_node("a"));
-        let since = old_group_lacks_capacity_at(new_prefill(&cache), &cache);
-        assert_eq!(since.is_some(), expected, "{child}");
+fn loading_group_cannot_serve_only_if_another_role_is_unusable() {
+    for (failing_role, expected) in [("new-prefill", false), ("new-decode", true)] {
+        let cache = cluster(&[(failing_role, failing(150))]);
+        let (set, pod) = (new_prefill(&cache), leader("new-prefill", 0).size(1));
+        let pod = pod.revision("v1").on_node("a").unready().shared();
+        let group =
+            NonServingGroup::if_unable_to_serve(&pod, set, &unusable_roles(set, &cache), &cache);
+        assert_eq!(group.is_some(), expected, "{failing_role}");
     }
 }
 

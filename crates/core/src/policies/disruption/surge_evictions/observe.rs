@@ -10,15 +10,10 @@ use lws_api::record::RolloutPhase;
 
 use super::{EvictionGroup, SurgeEvictions};
 use crate::cache::{Cache, RoleScope};
-use crate::model::identity::parse_ordinal;
 use crate::model::numbers::{count, unsigned};
-use crate::model::{Group, Kind, Lws, Pod, state};
+use crate::model::{Group, Lws, Pod, Service, state};
 use crate::policies::capacity::{self, Shortages, StableRevision, has_unusable_role};
 use crate::policies::disruption::groups::{is_drained, max_unavailable, newly_unready_until};
-
-/// The labels with which a StatefulSet gives each pod its name and its ordinal.
-const POD_NAME: &str = "statefulset.kubernetes.io/pod-name";
-const POD_INDEX: &str = "apps.kubernetes.io/pod-index";
 
 impl SurgeEvictions {
     pub(crate) fn observe(lws: &Lws, cache: &Cache) -> Self {
@@ -31,11 +26,12 @@ impl SurgeEvictions {
         let stored = cache.replacements_of(lws);
         let sts = cache.stateful_set(lws.key());
         let replicas = sts.map_or(0, |it| unsigned(it.replicas)).max(desired);
+        let services = services_of_single_groups(lws, cache);
         let groups: Vec<_> = cache
             .leaders_of(lws.key())
             .filter(|leader| cache.is_member(lws, leader))
             .filter(|leader| group_index(lws, leader) < Some(replicas))
-            .map(|leader| EvictionGroup::observe(leader, lws, !stored.is_empty(), cache))
+            .map(|leader| EvictionGroup::observe(leader, lws, &services, cache))
             .collect();
         let is_marked = groups.iter().any(|group| group.marked_at.is_some());
         let is_beside_failed_rollout = eviction_surge > 0
@@ -68,15 +64,14 @@ impl SurgeEvictions {
 }
 
 impl EvictionGroup {
-    fn observe(leader: &Arc<Pod>, lws: &Lws, has_entries: bool, cache: &Cache) -> Self {
+    fn observe(leader: &Arc<Pod>, lws: &Lws, services: &[&Service], cache: &Cache) -> Self {
         let workers = cache.workers_of(cache.group_view(leader));
         let members = Group::of_pods(lws, leader.clone(), workers);
         let available_at = members
             .available_at(lws.spec.min_ready_seconds)
             .filter(|_| members.health().is_serving());
         let (index, placement) = (group_index(lws, leader), members.placement(lws));
-        let is_absent_index =
-            available_at.is_none() && index.is_some_and(|it| it < unsigned(lws.spec.replicas()));
+        let is_desired_index = index.is_some_and(|it| it < unsigned(lws.spec.replicas()));
         let is_cordoned = is_drained(&members, cache);
         Self {
             index,
@@ -90,11 +85,15 @@ impl EvictionGroup {
             available_at,
             newly_unready_until: newly_unready_until(lws, &members, cache),
             placement,
+            is_loading: members.is_loading(lws),
             is_partially_scheduled: members.is_partially_scheduled(lws),
             has_proven_revision: available_at.is_some()
                 || lws.was_ever_available(leader.meta.label(label::REVISION)),
-            has_own_service: is_absent_index && has_entries && has_own_service(leader, cache),
-            cannot_return_at: is_absent_index
+            has_own_service: is_desired_index
+                && services
+                    .iter()
+                    .any(|it| it.selects_only_group_of(&leader.meta, &lws.spec)),
+            cannot_return_at: (is_desired_index && available_at.is_none())
                 .then(|| cannot_return_at(lws, leader, cache))
                 .flatten(),
             group: members,
@@ -102,25 +101,14 @@ impl EvictionGroup {
     }
 }
 
-/// Returns whether a Service selects the group of `leader` by a pod's name or by its index. The
-/// Service that lws creates for a group does not count, because only that group uses it.
-// Test: `index_starts_at_once_unless_its_surge_group_can_stand_in`.
-fn has_own_service(leader: &Pod, cache: &Cache) -> bool {
-    let (name, meta) = (&*leader.key().name, &leader.meta);
-    let is_member = |pod: &str| pod == name || parse_ordinal(pod).is_some_and(|it| it.0 == name);
+/// Returns the Services that may select a single Ordinal group of `lws`.
+fn services_of_single_groups<'a>(lws: &Lws, cache: &'a Cache) -> Vec<&'a Service> {
+    let namespace = lws.key().sibling("");
     cache
-        .services_with_prefix(&leader.key().sibling(""))
-        .filter(|service| service.meta.controller_of_kind(Kind::Pod).is_none())
-        .map(|service| &service.selector)
-        .any(|selector| {
-            let index = selector.get(label::GROUP_INDEX).or(selector.get(POD_INDEX));
-            let is_other_set = selector
-                .get(label::NAME)
-                .is_some_and(|it| it != meta.label(label::NAME));
-            selector.get(POD_NAME).is_some_and(is_member)
-                || selector.get(label::GROUP_KEY) == Some(meta.label(label::GROUP_KEY))
-                || (index == Some(meta.label(label::GROUP_INDEX)) && !is_other_set)
-        })
+        .services_with_prefix(&namespace)
+        .filter(|service| service.may_select_one_group())
+        .map(Arc::as_ref)
+        .collect()
 }
 
 /// Returns whether a terminating group has a pod on a lost node. Such a pod cannot finish

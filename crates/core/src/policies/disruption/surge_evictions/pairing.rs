@@ -249,9 +249,16 @@ impl Pairing<'_> {
         if index.is_some_and(|it| it.is_available(self.timers)) {
             return surge_group.is_available(self.timers) && !surge_group.is_cordoned;
         }
-        // A surge group that does not serve may occupy the nodes that the index lacks. So it is
+        // Only the index can serve a Service that selects it, so it gets the surge group's nodes.
+        if entry.cause != Cause::Rollout
+            && index.is_some_and(|it| it.has_own_service && it.is_unschedulable())
+        {
+            return false;
+        }
+        // A surge group that cannot start may occupy the nodes that the index lacks. So it is
         // removed once neither has served for a whole wait.
-        let is_late = entry.state != State::WaitingForTurn
+        let is_late = !surge_group.is_loading
+            && entry.state != State::WaitingForTurn
             && self.timers.has_expired(entry.since, self.set.wait);
         surge_group.may_serve(self.timers)
             || (surge_group.is_placed() && (!is_late || index.is_some_and(|it| it.is_placed())))
@@ -289,7 +296,10 @@ impl Pairing<'_> {
             }
             let is_scheduled = self.surge_groups.front().is_some_and(|it| it.is_placed());
             match self.obstacle(group, &entry, started) {
-                Some(state) if !is_scheduled => self.pairs.push(refuse(entry, state)),
+                // A canceled drain keeps no surge group, because another drain may need its nodes.
+                Some(state) if !is_scheduled || state == State::Canceled => {
+                    self.pairs.push(refuse(entry, state));
+                }
                 Some(_) | None => {
                     started += 1;
                     entry.replacement = self.take();

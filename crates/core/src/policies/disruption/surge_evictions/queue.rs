@@ -18,9 +18,9 @@ use crate::model::Timers;
 use crate::model::numbers::count;
 use crate::model::state::replacements::{Cause, Milestone, Replacement, State};
 use crate::model::{Group, Lws, ObjectKey, Pod};
-use crate::policies::capacity::{Lack, Pool, SETTLE_TIME, Shortage, Shortages, has_served};
-use crate::resources::group_size;
-use crate::resources::requests::devices;
+use crate::policies::capacity::{
+    GroupRequests, Lack, PODS, Pool, SETTLE_TIME, Shortage, Shortages, has_served,
+};
 
 /// How urgently a group needs nodes, the most urgent first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -54,16 +54,26 @@ struct Contender {
     /// `waitForReplacementSeconds` of the set.
     wait: Option<SignedDuration>,
     priority: i32,
-    /// The devices that the whole group requests, or its pods if it requests none.
-    needed: u64,
-    /// How much of `needed` is on nodes that the observing set could use.
-    occupied: u64,
+    requests: GroupRequests,
+    /// The pods on nodes that the observing set could use.
+    scheduled: Vec<Arc<Pod>>,
     /// When the leader was created, or a pod was last bound.
     changed_at: Option<Timestamp>,
     /// Whether volumes or its own pods tie the group to certain nodes, so that others are useless
     /// to it.
     is_confined: bool,
     pool: Arc<Pool>,
+}
+
+impl Contender {
+    fn occupied(&self, resource: &str) -> u64 {
+        self.requests
+            .sum(resource, self.scheduled.iter().map(Arc::as_ref))
+    }
+
+    fn occupies_any(&self, resources: &BTreeMap<String, u64>) -> bool {
+        resources.keys().any(|it| self.occupied(it) > 0)
+    }
 }
 
 /// The groups that compete for the nodes of one set, including its own. Empty unless the set has an
@@ -73,6 +83,8 @@ pub struct Queue {
     set: ObjectKey,
     wait: SignedDuration,
     contenders: Vec<Contender>,
+    /// The spare amount of each resource that all contenders request.
+    spare: BTreeMap<String, u64>,
     /// How many schedulable nodes of the set's pool run no pod of a set (`None`), or only pods of
     /// one group of this set (the name of its leader).
     nodes_by_user: BTreeMap<Option<String>, u32>,
@@ -109,6 +121,7 @@ impl Queue {
         Self {
             set: lws.key().clone(),
             wait,
+            spare: spare(&contenders),
             contenders,
             nodes_by_user: nodes_by_user(lws, &own_pool, cache),
         }
@@ -135,10 +148,16 @@ impl Queue {
             .filter(move |it| is_returning || it.priority >= priority)
     }
 
-    fn spare(&self) -> u64 {
-        let contenders = self.contenders.iter();
-        let extra = contenders.filter(|it| it.urgency != Urgency::Lacking);
-        extra.map(|it| it.occupied).fold(0, u64::saturating_add)
+    /// Returns whether the group of `contender` would fit on the spare nodes. The nodes of a group
+    /// that its set lacks are not spare, so they count in addition.
+    fn has_room_for(&self, contender: &Contender) -> bool {
+        self.spare.iter().all(|(resource, spare)| {
+            let own = match contender.urgency {
+                Urgency::Lacking => contender.occupied(resource),
+                Urgency::Replacement | Urgency::Returning => 0,
+            };
+            contender.requests.total(resource) <= spare.saturating_add(own)
+        })
     }
 
     /// Counts the nodes that would be empty without the returning index of `entry`. The nodes of
@@ -155,7 +174,7 @@ impl Queue {
     /// Returns whether the extra group of `entry` would fit on the spare nodes.
     pub(super) fn fits(&self, entry: &Replacement) -> bool {
         let own = self.contenders.iter().find(|it| self.is_own(it, entry));
-        own.is_some_and(|it| it.needed <= self.spare())
+        own.is_some_and(|it| self.has_room_for(it))
     }
 
     /// Returns until when `other` may delay a group of this set. The set's own wait is a limit too,
@@ -190,7 +209,7 @@ impl Queue {
     fn goes_before(&self, other: &Contender, entry: &Replacement, timers: &Timers) -> bool {
         let has_turn = other.entry.fits && timers.is_before(self.turn_end(other));
         let fits = match other.urgency {
-            Urgency::Lacking => other.needed <= self.spare().saturating_add(other.occupied),
+            Urgency::Lacking => self.has_room_for(other),
             Urgency::Replacement | Urgency::Returning => other.entry.fits,
         };
         if other.is_confined {
@@ -219,7 +238,8 @@ impl Queue {
                 match other.entry.state {
                     _ if other.is_unschedulable => {
                         is_returning
-                            || (other.occupied > 0 && self.goes_before(other, entry, timers))
+                            || (other.occupies_any(&self.spare)
+                                && self.goes_before(other, entry, timers))
                     }
                     State::WaitingForTurn => is_first,
                     State::Starting => {
@@ -349,9 +369,9 @@ impl Observer<'_> {
     }
 
     fn contender(&self, entry: Replacement, priority: i32, group: Option<&Group>) -> Contender {
-        let (leader, worker) = amounts(self.set);
-        let workers = u64::from(group_size(&self.set.spec).saturating_sub(1));
-        let pods = group.into_iter().flat_map(Group::pods);
+        let pods = group
+            .into_iter()
+            .flat_map(|it| it.workers.iter().chain([&it.leader]));
         let shortage = group.and_then(|it| Shortage::of(it, self.set, self.cache));
         Contender {
             set: self.set.key().clone(),
@@ -360,11 +380,11 @@ impl Observer<'_> {
             is_unschedulable: shortage.as_ref().is_some_and(|it| it.lacks(Lack::Nodes)),
             wait: self.set.replacement_wait(),
             priority,
-            needed: leader.saturating_add(worker.saturating_mul(workers)),
-            occupied: pods
+            requests: GroupRequests::of(&self.set.spec),
+            scheduled: pods
                 .filter(|pod| self.own_pool.contains(&pod.node))
-                .map(|pod| if pod.is_leader() { leader } else { worker })
-                .fold(0, u64::saturating_add),
+                .cloned()
+                .collect(),
             changed_at: group.and_then(changed_at),
             is_confined: shortage.is_some_and(|it| it.is_confined() || it.lacks(Lack::Volumes)),
             pool: self.pool.clone(),
@@ -372,19 +392,28 @@ impl Observer<'_> {
     }
 }
 
-/// Returns how many devices a leader and a worker request. If neither requests any, each pod counts
-/// as one.
-fn amounts(lws: &Lws) -> (u64, u64) {
-    let template = &lws.spec.leader_worker_template;
-    let total = |template| devices(template).into_values().fold(0, u64::saturating_add);
-    let worker = total(&template.worker_template);
-    match (
-        template.leader_template.as_ref().map_or(worker, total),
-        worker,
-    ) {
-        (0, 0) => (1, 1),
-        amounts => amounts,
+/// Returns how much the extra groups occupy of each resource that all `contenders` request. A group
+/// cannot show how much its nodes have of a device that it does not use. If the contenders share no
+/// device, the result counts pods.
+// Test: `device_that_only_one_set_requests_does_not_decide_what_fits`.
+fn spare(contenders: &[Contender]) -> BTreeMap<String, u64> {
+    let candidates = contenders
+        .iter()
+        .take(1)
+        .flat_map(|it| it.requests.resources());
+    let is_shared = |resource: &&str| contenders.iter().all(|it| it.requests.total(resource) > 0);
+    let mut resources = Vec::from_iter(candidates.filter(is_shared));
+    if resources.is_empty() {
+        resources.push(PODS);
     }
+    let amounts = resources.into_iter().map(|resource| {
+        let extra = contenders
+            .iter()
+            .filter(|it| it.urgency != Urgency::Lacking);
+        let occupied = extra.map(|it| it.occupied(resource));
+        (resource.to_owned(), occupied.fold(0, u64::saturating_add))
+    });
+    amounts.collect()
 }
 
 /// Returns when the leader of `group` was created, or one of its pods was last bound.

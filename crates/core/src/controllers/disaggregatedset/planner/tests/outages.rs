@@ -209,3 +209,16 @@ fn pending_rollback_waits_for_a_role_that_has_just_become_unready() {
     slice.has_newly_unready_group = true;
     assert_eq!(slice.decision(), Blocked);
 }
+
+#[test]
+fn old_group_that_loads_is_not_retired() {
+    let mut slice = SliceModel::desired([2, 1]).surge_only(1).old(ready([2, 1]));
+    let loading = &mut slice.old[0][0];
+    (loading.ready, loading.committed) = (1, 1);
+    (loading.unready, loading.unready_tail) = (1, 1);
+    assert_eq!(slice.next_step().old, [1, 1]);
+
+    slice.protects_load = true;
+    let step = slice.next_step();
+    assert_eq!((step.old, step.target), (vec![2, 1], vec![1, 1]));
+}

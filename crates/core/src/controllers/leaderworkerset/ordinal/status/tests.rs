@@ -36,6 +36,7 @@ fn groups(codes: &str, exhausted: &[u32]) -> Vec<OrdinalGroup> {
             is_exhausted: exhausted.contains(&index),
             was_rolled_back: false,
             must_release_capacity: false,
+            keeps_capacity: false,
         })
         .collect()
 }

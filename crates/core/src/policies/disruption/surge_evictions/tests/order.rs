@@ -23,6 +23,8 @@ struct Tenant {
     pods: &'static str,
     priority: i32,
     has_served: bool,
+    /// The resource limits of each pod.
+    limits: Value,
 }
 
 /// Returns a tenant whose surge group was requested at this `second`.
@@ -54,6 +56,7 @@ fn lacking(pods: &'static str) -> Tenant {
         pods,
         priority: 0,
         has_served: true,
+        limits: json!({}),
     }
 }
 
@@ -69,7 +72,10 @@ impl Tenant {
 
     fn add(&self, namespace: &str, cache: &mut Cache) -> Lws {
         let served = Vec::from_iter(self.has_served.then_some("v1"));
+        let containers = json!([{"name": "c", "resources": {"limits": self.limits}}]);
+        let template = json!({"workerTemplate": {"spec": {"containers": containers}}});
         let set = with_surge_eviction(1)
+            .spec(json!({"leaderWorkerTemplate": template}))
             .size(self.pods.len().try_into().unwrap())
             .namespace(namespace)
             .status(json!({"everAvailableRevisions": served}))
@@ -106,7 +112,9 @@ impl Tenant {
             };
             let name = format!("{namespace}-{index}-{rank}");
             if "rb".contains(letter) {
-                cache.put(node(&name));
+                cache.put(
+                    node(&name).status(json!({"allocatable": {"a.io/gpu": "8", "a.io/nic": "32"}})),
+                );
             }
             let pod = match letter {
                 'r' => pod.on_node(&name).ready(),
@@ -260,7 +268,7 @@ fn extra_group_is_deleted_with_a_short_grace_period() {
     });
     assert_eq!(
         Vec::from_iter(deletions),
-        [("demo-0", Some(2)), ("demo-0-1", Some(2))]
+        [("demo-0-1", Some(2)), ("demo-0", Some(2))]
     );
 }
 
@@ -278,6 +286,23 @@ fn replacement_that_does_not_fit_delays_no_other() {
     assert!(!fits(large(), replacing(-10, "bu")));
     // The nodes of a group that its set needs are not spare.
     assert!(!fits(large(), lacking("bbu")));
+}
+
+#[test]
+fn device_that_only_one_set_requests_does_not_decide_what_fits() {
+    let (gpus, with_nics) = (
+        json!({"a.io/gpu": 8}),
+        json!({"a.io/gpu": 8, "a.io/nic": 32}),
+    );
+    for (own, other) in [(&gpus, &with_nics), (&with_nics, &gpus)] {
+        let with = |limits: &Value, tenant| Tenant {
+            limits: limits.clone(),
+            ..tenant
+        };
+        let own = with(own, returning("bb"));
+        assert!(releases(&own, with(other, lacking("uu"))), "{other}");
+        assert!(!releases(&own, with(other, lacking("uuu"))), "{other}");
+    }
 }
 
 #[test]
@@ -393,7 +418,7 @@ fn index_starts_at_once_unless_its_surge_group_can_stand_in() {
             .spec(json!({"selector": labels}))
     };
     let by_index = |set, index| json!({label::NAME: set, label::GROUP_INDEX: index});
-    let cases: [(Builder<_>, bool); 6] = [
+    let cases: [(Builder<_>, bool); 7] = [
         (selecting(json!({label::NAME: "demo"})), false),
         (
             selecting(json!({"statefulset.kubernetes.io/pod-name": "demo-0"})),
@@ -402,6 +427,10 @@ fn index_starts_at_once_unless_its_surge_group_can_stand_in() {
         (selecting(by_index("demo", "0")), true),
         (selecting(by_index("demo", "1")), false),
         (selecting(by_index("other", "0")), false),
+        (
+            selecting(json!({"app": "redis", "apps.kubernetes.io/pod-index": "0"})),
+            false,
+        ),
         (
             selecting(by_index("demo", "0")).controlled_by("Pod", "demo-0", "uid"),
             false,

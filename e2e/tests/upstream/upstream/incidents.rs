@@ -1,0 +1,184 @@
+//! Plays the same incidents under both controllers. Wherever the model recovers under upstream, it
+//! must recover under lws too, without policies and with the recommended ones.
+//!
+//! Fixtures and terms are defined in [`lws_e2e::fixtures::model`].
+
+use std::cell::RefCell;
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use lws_e2e::fixtures::capacity::{NEW, OLD};
+use lws_e2e::fixtures::model::{Fault, Model, ONE_GROUP, RECOVERY, Roles, TWO_ROLES, with_model};
+use lws_e2e::fixtures::starts::Start;
+use lws_e2e::{NamespaceState, TestContext, on_cluster};
+use tokio::time::sleep;
+
+use super::release::Release;
+use super::switching::{INSTALL_LWS, MANIFESTS};
+use super::testbed::{Controller, Testbed};
+
+/// The seconds that a pod loads. The second incident of a pair comes before a load ends.
+const LOAD: u64 = 12;
+const BETWEEN_INCIDENTS: Duration = Duration::from_secs(6);
+/// Upstream waits for no timer, so its model is back within a few loads, or never.
+const RECOVERY_UNDER_UPSTREAM: Duration = Duration::from_secs(4 * LOAD);
+const CASES_AT_ONCE: usize = 24;
+
+#[derive(Clone, Copy, Debug)]
+enum Incident {
+    Crash,
+    /// The old image cannot be pulled until the incidents are over.
+    CrashWithoutImage,
+    /// The node returns.
+    Drain,
+    Update(Start),
+    UpdateThatDoesNotFit,
+}
+
+const FAULTS: [Incident; 3] = [
+    Incident::Crash,
+    Incident::CrashWithoutImage,
+    Incident::Drain,
+];
+const UPDATES: [Incident; 3] = [
+    Incident::Update(Start::Crashes),
+    Incident::Update(Start::LacksImage),
+    Incident::UpdateThatDoesNotFit,
+];
+
+#[derive(Clone, Copy, Debug)]
+struct Case {
+    identity: &'static str,
+    roles: Roles,
+    /// Whether the pool has room for one more group of each role.
+    has_spare_nodes: bool,
+    incidents: (Incident, Option<Incident>),
+}
+
+fn cases() -> Vec<Case> {
+    let mut stories = Vec::from_iter(FAULTS.into_iter().chain(UPDATES).map(|it| (it, None)));
+    stories.push((Incident::Crash, Some(Incident::Drain)));
+    for fault in FAULTS {
+        for update in UPDATES {
+            stories.extend([(fault, Some(update)), (update, Some(fault))]);
+        }
+    }
+    let sets = [
+        ("Ordinal", ONE_GROUP),
+        ("Hash", ONE_GROUP),
+        ("Ordinal", TWO_ROLES),
+    ];
+    let mut cases = Vec::new();
+    for incidents in stories {
+        for (identity, roles) in sets {
+            cases.extend([false, true].map(|has_spare_nodes| Case {
+                identity,
+                roles,
+                has_spare_nodes,
+                incidents,
+            }));
+        }
+    }
+    cases
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn model_recovers_wherever_it_does_under_upstream() -> Result<()> {
+    let (release, cases) = (Release::from_env()?, cases());
+    let recovered = RefCell::new(Vec::new());
+    let under_upstream = async |ctx: &TestContext, case: Case| {
+        with_model(ctx, case.identity, case.roles, async |mut model| {
+            model.remove_policies();
+            if recovers(model, case, RECOVERY_UNDER_UPSTREAM).await? {
+                recovered.borrow_mut().push(case);
+            }
+            Ok(())
+        })
+        .await
+    };
+    run(
+        &release,
+        Controller::Upstream,
+        cases.clone(),
+        under_upstream,
+    )
+    .await?;
+    let recovered = recovered.take();
+    println!(
+        "{} recovers in {} of {} cases",
+        release.version,
+        recovered.len(),
+        cases.len()
+    );
+    ensure!(!recovered.is_empty(), "upstream never recovers");
+
+    let runs = recovered
+        .into_iter()
+        .flat_map(|it| [(it, false), (it, true)]);
+    let under_lws = async |ctx: &TestContext, (case, has_policies): (Case, bool)| {
+        with_model(ctx, case.identity, case.roles, async |mut model| {
+            if !has_policies {
+                model.remove_policies();
+            }
+            ensure!(
+                recovers(model, case, RECOVERY).await?,
+                "the model stays down"
+            );
+            Ok(())
+        })
+        .await
+    };
+    run(&release, Controller::Lws, runs.collect(), under_lws).await
+}
+
+/// Runs the scenario for each case, in a new cluster with `controller`.
+async fn run<T: Copy + std::fmt::Debug>(
+    release: &Release,
+    controller: Controller,
+    cases: Vec<T>,
+    scenario: impl AsyncFn(&TestContext, T) -> Result<()>,
+) -> Result<()> {
+    let (name, script) = match controller {
+        Controller::Upstream => ("incidents-upstream", MANIFESTS.install),
+        Controller::Lws => ("incidents-lws", INSTALL_LWS),
+    };
+    let mut testbed = Testbed::start(name, release).await?;
+    testbed.install(controller, script).await?;
+    on_cluster(testbed.env(controller)?, async |ctx| {
+        ctx.for_every_case(CASES_AT_ONCE, cases, scenario).await
+    })
+    .await
+}
+
+/// Returns whether the model serves again within `timeout` after the incidents.
+async fn recovers(mut model: Model<'_>, case: Case, timeout: Duration) -> Result<bool> {
+    model.load = LOAD;
+    let spare_groups = usize::from(case.has_spare_nodes) * case.roles.len();
+    let leader = model.start(spare_groups).await?;
+    let (first, second) = case.incidents;
+    for incident in [Some(first), second].into_iter().flatten() {
+        match incident {
+            Incident::Crash => model.inject(Fault::Crash, &leader).await?,
+            Incident::CrashWithoutImage => {
+                model.old.set(Start::LacksImage);
+                model.inject(Fault::Crash, &leader).await?;
+            }
+            Incident::Drain => model.inject(Fault::DrainAndReturn, &leader).await?,
+            Incident::Update(start) => {
+                model.new.set(start);
+                model.apply(NEW).await?;
+            }
+            Incident::UpdateThatDoesNotFit => {
+                model.size = (model.pods() + 2 * spare_groups + 1).try_into()?;
+                model.apply(NEW).await?;
+            }
+        }
+        sleep(BETWEEN_INCIDENTS).await;
+    }
+    model.old.set(Start::Loads);
+    let serves = |state: &NamespaceState| [OLD, NEW].iter().any(|it| model.serves(state, it));
+    let waited = model
+        .ctx
+        .wait_for_within(timeout, "the model serves", serves);
+    Ok(waited.await.is_ok())
+}
