@@ -41,7 +41,7 @@ pub fn scenarios() -> Vec<Scenario> {
             let replicas = rng.i64(1..=4);
             let spec = LwsSpec::new(replicas, 2).limits(rng.i64(1..=2), 0);
             let pods = 2 * replicas as usize;
-            let mut case = start(spec.image(BROKEN), rng);
+            let mut case = start(spec.image(MISTYPED), rng);
             case.setup.capacity = rng.choose(&[Capacity::Quota(pods), Capacity::Nodes(pods)]);
             case.then([image("v2")])
         }),

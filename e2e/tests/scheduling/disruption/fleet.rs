@@ -214,8 +214,10 @@ async fn walk(ctx: &TestContext) -> Result<()> {
 async fn steps_of_the_guide_replace_every_node_without_an_outage() -> Result<()> {
     let set = |name, groups| {
         let annotations = json!({START_AFTER: "6s", DELETE_AFTER: "1s"});
-        let container =
-            json!({"name": "c", "image": "nginx:1.27", "resources": {"limits": {GPU: "1"}}});
+        let container = json!({
+            "name": "c", "image": "nginx:1.27", "resources": {"limits": {GPU: "1"}},
+            "readinessProbe": {"tcpSocket": {"port": 80}},
+        });
         let spec = json!({
             "nodeSelector": {"pool": "gpu"},
             "tolerations": [{"key": RESERVED_TAINT, "operator": "Exists"}],

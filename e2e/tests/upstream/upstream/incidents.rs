@@ -176,7 +176,13 @@ async fn recovers(mut model: Model<'_>, case: Case, timeout: Duration) -> Result
         sleep(BETWEEN_INCIDENTS).await;
     }
     model.old.set(Start::Loads);
-    let serves = |state: &NamespaceState| [OLD, NEW].iter().any(|it| model.serves(state, it));
+    // A group that has crashed can look ready until the controller deletes it.
+    let is_fault = |it| !matches!(it, Incident::Update(_) | Incident::UpdateThatDoesNotFit);
+    let has_fault = is_fault(first) || second.is_some_and(is_fault);
+    let serves = |state: &NamespaceState| {
+        [OLD, NEW].iter().any(|it| model.serves(state, it))
+            && !(has_fault && state.serving_uids().contains(leader.uid()))
+    };
     let waited = model
         .ctx
         .wait_for_within(timeout, "the model serves", serves);

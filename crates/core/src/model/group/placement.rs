@@ -151,14 +151,19 @@ impl Group {
         can_help && self.is_partially_scheduled(lws) && self.may_be_reclaimed(lws)
     }
 
-    /// Returns whether the capacity controller may choose this group of `lws`. A Ready leader may be
-    /// answering requests, so only a `capacityPolicy` allows deleting it, unless the group lacks
-    /// nodes and its revision has never been available.
+    /// Returns whether the capacity controller may choose this group of `lws`. Only a
+    /// `capacityPolicy` allows deleting a group that [may answer](Self::may_answer) requests.
     // Test: `ready_leader_of_a_revision_that_has_served_is_reclaimed_only_under_a_policy`.
     pub fn may_be_reclaimed(&self, lws: &Lws) -> bool {
+        (!self.may_answer(lws) || lws.spec.capacity_policy.is_some())
+            && self.may_be_recreated_for_capacity()
+    }
+
+    /// Returns whether the leader is Ready, and so may be answering requests. That is ruled out if
+    /// the group lacks nodes and its revision has never been available.
+    pub fn may_answer(&self, lws: &Lws) -> bool {
         let has_served = lws.was_ever_available(self.leader.meta.label(label::REVISION));
-        let may_serve = self.leader.ready && (has_served || !self.is_partially_scheduled(lws));
-        (!may_serve || lws.spec.capacity_policy.is_some()) && self.may_be_recreated_for_capacity()
+        self.leader.ready && (has_served || !self.is_partially_scheduled(lws))
     }
 
     /// Returns whether this group of `lws` is scheduled as a gang.

@@ -77,9 +77,12 @@ pub(crate) fn lacks_released_capacity(lws: &Lws, key: &str, cache: &Cache) -> bo
         && !slice().any(has_loading_group)
 }
 
-/// Returns whether no copy of the model serves. A group with a Ready leader may still serve.
+/// Returns whether no copy of the model serves. An unready group counts as serving if it
+/// [may answer](crate::model::Group::may_answer) requests.
 pub(super) fn is_down(lws: &Lws, cache: &Cache) -> bool {
-    !cache.leaders_of(lws.key()).any(|leader| leader.ready) && serving_copies(lws, cache).is_empty()
+    let mut ready = cache.leaders_of(lws.key()).filter(|leader| leader.ready);
+    !ready.any(|leader| cache.group(leader).may_answer(lws))
+        && serving_copies(lws, cache).is_empty()
 }
 
 /// Returns the slice and the revision of each copy of the model that serves, according to the
