@@ -29,7 +29,7 @@ spec:
         type: RollingUpdate
         rollingUpdateConfiguration: {maxSurge: 1, maxUnavailable: 0}
       # If the model needs longer to load, raise waitForReplacementSeconds as far as the timeout of
-      # your drains allows. On spot machines, or under Karpenter without Hash identity, omit the field.
+      # your drains allows. On spot machines, omit the field.
       disruptionPolicy: &disruptionPolicy {waitForReplacementSeconds: 720}
       leaderWorkerTemplate:
         workerTemplate:
