@@ -315,7 +315,16 @@ impl Observer<'_> {
             if entry.extra_group().is_some() || entry.state == State::Starting {
                 let priority = extra.or(pod(&entry.group)).map_or(0, |it| it.priority);
                 let members = extra.map(|leader| self.cache.group(leader));
-                contenders.push(self.contender(entry.clone(), priority, members.as_ref()));
+                // The stored state lags behind the eviction of a partially scheduled group. The
+                // group starts again, and must keep its place meanwhile.
+                // Test: `extra_groups_start_in_the_order_of_their_urgency`.
+                let mut entry = entry.clone();
+                if entry.state == State::WaitingForNodes
+                    && extra.is_some_and(|it| it.meta.is_terminating())
+                {
+                    entry.state = State::Starting;
+                }
+                contenders.push(self.contender(entry, priority, members.as_ref()));
             }
         }
         contenders.extend(self.lacking(entries));

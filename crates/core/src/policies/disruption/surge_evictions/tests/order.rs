@@ -18,8 +18,8 @@ use crate::testing::{
 struct Tenant {
     /// The entry of group 0, or `None` if the set simply lacks that group.
     entry: Option<Replacement>,
-    /// A letter for each pod of the group that wants nodes: `g`ated, `u`nschedulable, `b`ound, or
-    /// `-` if the scheduler has not tried it.
+    /// A letter for each pod of the group that wants nodes: `g`ated, `u`nschedulable, `b`ound,
+    /// `e`victed, or `-` if the scheduler has not tried it.
     pods: &'static str,
     priority: i32,
     has_served: bool,
@@ -121,6 +121,7 @@ impl Tenant {
                 'b' => pod.on_node(&name).condition(scheduled("True", "", -5)),
                 'u' => pod.condition(scheduled("False", "Unschedulable", -5)),
                 'g' => pod.gated(),
+                'e' => pod.terminating(),
                 _ => pod,
             };
             let pod = match rank {
@@ -175,6 +176,7 @@ fn extra_groups_start_in_the_order_of_their_urgency() {
         ),
         ("older, waiting", in_turn(-50), true, true),
         ("older, taking nodes", replacing(-50, "bu"), true, true),
+        ("older, evicted", replacing(-50, "eu"), true, true),
         ("older, no node is free", replacing(-50, "uu"), false, true),
         ("older, loading", replacing(-50, "bb"), false, false),
         ("older, timed out", replacing(-100, "bu"), false, false),
