@@ -29,6 +29,8 @@ enum Incident {
     Crash,
     /// The old image cannot be pulled until the incidents are over.
     CrashWithoutImage,
+    /// The group hangs at every later start.
+    CrashAndHang,
     /// The node returns.
     Drain,
     Update(Start),
@@ -58,6 +60,7 @@ struct Case {
 fn cases() -> Vec<Case> {
     let mut stories = Vec::from_iter(FAULTS.into_iter().chain(UPDATES).map(|it| (it, None)));
     stories.push((Incident::Crash, Some(Incident::Drain)));
+    stories.push((Incident::CrashAndHang, Some(Incident::Update(Start::Loads))));
     for fault in FAULTS {
         for update in UPDATES {
             stories.extend([(fault, Some(update)), (update, Some(fault))]);
@@ -91,6 +94,8 @@ async fn model_recovers_wherever_it_does_under_upstream() -> Result<()> {
             model.remove_policies();
             if recovers(model, case, RECOVERY_UNDER_UPSTREAM).await? {
                 recovered.borrow_mut().push(case);
+            } else {
+                println!("upstream stays down: {case:?}");
             }
             Ok(())
         })
@@ -163,6 +168,10 @@ async fn recovers(mut model: Model<'_>, case: Case, timeout: Duration) -> Result
                 model.old.set(Start::LacksImage);
                 model.inject(Fault::Crash, &leader).await?;
             }
+            Incident::CrashAndHang => {
+                model.old.set(Start::Hangs);
+                model.inject(Fault::Crash, &leader).await?;
+            }
             Incident::Drain => model.inject(Fault::DrainAndReturn, &leader).await?,
             Incident::Update(start) => {
                 model.new.set(start);
@@ -175,7 +184,9 @@ async fn recovers(mut model: Model<'_>, case: Case, timeout: Duration) -> Result
         }
         sleep(BETWEEN_INCIDENTS).await;
     }
-    model.old.set(Start::Loads);
+    if model.old.get() == Start::LacksImage {
+        model.old.set(Start::Loads);
+    }
     // A group that has crashed can look ready until the controller deletes it.
     let is_fault = |it| !matches!(it, Incident::Update(_) | Incident::UpdateThatDoesNotFit);
     let has_fault = is_fault(first) || second.is_some_and(is_fault);

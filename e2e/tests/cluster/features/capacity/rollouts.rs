@@ -32,7 +32,9 @@ async fn fix_rolls_out(ctx: &TestContext, rollout: Rollout) -> Result<()> {
     .await?;
 
     ctx.apply(rollout.manifest(ctx, roles, NEW)).await?;
-    if rollout.identity == "Hash" {
+    // The groups of a LeaderWorkerSet might still be loading, so it waits for the user. A
+    // DisaggregatedSet retires a revision that was replaced before it served, as upstream does.
+    if roles.len() == 1 {
         ctx.wait_for("the status names the remedy", |state| {
             state
                 .all(Kind::Lws)
