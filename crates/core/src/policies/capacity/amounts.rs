@@ -40,7 +40,7 @@ impl GroupRequests {
         }
     }
 
-    /// Lists the requested devices, or [`PODS`] if there are none.
+    /// Lists the requested devices, or `pods` if there are none.
     pub fn resources(&self) -> impl Iterator<Item = &str> {
         let devices = self.devices.keys().map(String::as_str);
         devices.chain(self.devices.is_empty().then_some(PODS))
