@@ -124,7 +124,7 @@ pub(super) fn update(snapshot: &LogSnapshot, timers: &Timers) -> Option<Step> {
     }
     let avoided = Some(avoided).filter(|it| !it.is_empty());
     let status = json!({"nodeFailures": changes, "avoidedNodes": avoided});
-    let step = Step::new(Reason::NodeFailuresDiffer, patch_failure_log(log, status));
+    let step = Step::new(Reason::NodeFailuresDiffer, patch_failure_log(log, &status));
     Some(step.events_on_success(events).on_error(OnError::Continue))
 }
 

@@ -11,7 +11,7 @@ use super::{failure_expiry, reclaims};
 use crate::model::Timers;
 use crate::model::{Kind, Lws, Target};
 use crate::plan::{Intent, OnError, Plan, Precondition, Reason, Step};
-use crate::status::patch::reclaims_patch;
+use crate::status::patch::replace_reclaims;
 
 /// The longest requeue delay while a set lacks capacity. The controller must poll, because changes
 /// to revisions, StatefulSets and nodes do not trigger it.
@@ -53,7 +53,7 @@ fn write_reclaims(lws: &Lws, status: Option<&ReclaimStatus>) -> Step {
     let intent = Intent::patch_status(
         Target::of(Kind::LeaderWorkerSet, &lws.meta),
         Precondition::unchanged(&lws.meta),
-        reclaims_patch(status),
+        replace_reclaims(lws.status.reclaims.as_ref(), status),
     );
     Step::new(Reason::ReclaimsDiffer, intent).on_error(OnError::Continue)
 }

@@ -24,7 +24,7 @@ use crate::plan::outcome::Outcome;
 use crate::plan::{Intent, Plan, Precondition, Purpose, Reason, Step};
 use crate::policies::disruption::budget;
 use crate::status::conditions::{ConditionDetail, surge_eviction_wait_event};
-use crate::status::patch::ds_status_patch;
+use crate::status::patch::replace_status;
 use crate::status::record::Stall;
 use crate::status::template_check;
 
@@ -179,7 +179,7 @@ fn ds_status_step(
     }
     let rejection = template_check::warning(ds, &ds.status.conditions, &status.conditions);
     let target = Target::of(Kind::DisaggregatedSet, &ds.meta);
-    let intent = Intent::patch_status(target, precondition, ds_status_patch(&status));
+    let intent = Intent::patch_status(target, precondition, replace_status(&ds.status, &status));
     let step = Step::new(Reason::StatusDiffers, intent)
         .events_on_success(ignored_policy)
         .events_on_success(event)

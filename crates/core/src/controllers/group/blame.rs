@@ -57,7 +57,7 @@ pub(super) fn record(
         ..failure
     };
     let uid = leader.meta.uid.as_str();
-    let intent = patch_failure_log(log, json!({"nodeFailures": {uid: failure}}));
+    let intent = patch_failure_log(log, &json!({"nodeFailures": {uid: failure}}));
     // Tolerate an error in this write, so that the group is still recreated.
     Some(Step::new(Reason::NodeBlamed, intent).on_error(OnError::Tolerate))
 }

@@ -23,7 +23,7 @@ use crate::plan::batch::truncate_messages;
 use crate::plan::events::Event;
 use crate::plan::ownership::check_owner;
 use crate::plan::{Intent, OnError, Plan, PlanError, Precondition, Purpose, Reason, Step};
-use crate::status::patch::lws_status_patch;
+use crate::status::patch::replace_status;
 
 /// Returns the writes that move a LeaderWorkerSet one step towards its spec.
 pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
@@ -267,7 +267,7 @@ fn report_undecodable(lws: &Lws, timers: &Timers) -> Plan {
     let intent = Intent::patch_status(
         Target::of(Kind::LeaderWorkerSet, &lws.meta),
         Precondition::unchanged(&lws.meta),
-        lws_status_patch(&status),
+        replace_status(&lws.status, &status),
     );
     Plan {
         steps: vec![Step::new(Reason::StatusDiffers, intent).event_on_success(event)],

@@ -44,7 +44,7 @@ use crate::plan::ownership::check_owner;
 use crate::plan::{FailedWrite, Intent, Precondition, Purpose, Reason, Step, WriteId};
 use crate::policies::disruption::budget;
 use crate::status::conditions::surge_eviction_wait_event;
-use crate::status::patch::lws_status_patch;
+use crate::status::patch::replace_status;
 use crate::status::record::{Stall, last_two, since};
 use crate::status::{history, template_check};
 
@@ -323,7 +323,8 @@ fn write_status(snapshot: &LwsSnapshot, version: Option<&str>, update: StatusUpd
         None => Precondition::unchanged(&lws.meta),
     };
     let target = Target::of(Kind::LeaderWorkerSet, &lws.meta);
-    let intent = Intent::patch_status(target, precondition, lws_status_patch(&update.status));
+    let patch = replace_status(&lws.status, &update.status);
+    let intent = Intent::patch_status(target, precondition, patch);
     let transition = update
         .event
         .map(|(reason, message)| Event::normal(lws, reason, Action::Update, message));

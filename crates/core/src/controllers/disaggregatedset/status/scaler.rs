@@ -10,7 +10,7 @@ use crate::model::Timers;
 use crate::model::{Kind, RoleScaler, Target};
 use crate::plan::{Intent, OnError, Precondition, Reason, Step};
 use crate::status::conditions::{ConditionDetail, put};
-use crate::status::patch::scaler_status_patch;
+use crate::status::patch::replace_status;
 
 /// Returns the patch of the scaler's status, if that has changed.
 pub(super) fn status_step(
@@ -33,7 +33,11 @@ pub(super) fn status_step(
     // `/scale` cannot make this patch conflict.
     let precondition = Precondition::same_object(&scaler.meta);
     let target = Target::of(Kind::RoleScaler, &scaler.meta);
-    let intent = Intent::patch_status(target, precondition, scaler_status_patch(&status));
+    let intent = Intent::patch_status(
+        target,
+        precondition,
+        replace_status(&scaler.status, &status),
+    );
     let step = Step::new(Reason::StatusDiffers, intent)
         .events_on_success(event)
         .on_error(OnError::Continue);

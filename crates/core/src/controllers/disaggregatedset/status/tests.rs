@@ -16,7 +16,6 @@ use crate::plan::Intent;
 use crate::plan::executor::Executor;
 use crate::plan::outcome::{ErrorKind, Failure};
 use crate::status::conditions::{RECONCILING, REPLICA_FAILURE, STALLED, find_true};
-use crate::status::patch::ds_status_patch;
 use crate::testing::{NOW, annotated, parse_conditions};
 
 /// The group counts in the status of a child.
@@ -323,12 +322,12 @@ fn writes_zero_desired_replicas_and_omits_other_zero_counts() {
         json!({}),
         vec![],
     );
-    let patch = ds_status_patch(&status);
+    let status = json!(status);
     assert_eq!(
-        patch["status"]["roleStatuses"],
+        status["roleStatuses"],
         json!([{"name": "a", "desiredReplicas": 0, "minAvailableReplicas": 0}])
     );
-    assert_eq!(patch["status"]["observedGeneration"], 7);
+    assert_eq!(status["observedGeneration"], 7);
 }
 
 fn find<'a>(status: &'a DisaggregatedSetStatus, kind: &str) -> Option<&'a Condition> {

@@ -1,8 +1,6 @@
 //! Replica counts and conditions with `groupIdentity: Ordinal`.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use lws_api::leaderworkerset::LeaderWorkerSetStatus;
-use serde_json::{Value, json};
 
 use super::*;
 use crate::controllers::leaderworkerset::status::update::{StatusUpdate, build_status};
@@ -10,7 +8,6 @@ use crate::controllers::leaderworkerset::tests::fixture::limits_for;
 use crate::model::Health;
 use crate::model::Lws;
 use crate::model::Timers;
-use crate::status::patch::lws_status_patch;
 use crate::testing::{
     NOW, default_lws, describe_conditions, format_conditions, parse_conditions, parse_groups,
 };
@@ -248,18 +245,6 @@ fn failed_reconcile_keeps_the_observed_generation() {
         let status = build_status(&object, &summary, is_observed, &Timers::new(NOW)).status;
         assert_eq!(status.observed_generation, expected);
     }
-}
-
-#[test]
-fn patch_removes_zero_and_empty_fields() {
-    let empty = lws_status_patch(&LeaderWorkerSetStatus::default());
-    let fields = empty["status"].as_object().unwrap();
-    assert!(fields.values().all(Value::is_null));
-    assert_eq!(fields.len(), 16);
-    let status = status_for(&default_lws(), "Nn", &[]).status;
-    let mut stored = json!({"status": {"readyReplicas": 9, "replicas": 9}});
-    json_patch::merge(&mut stored, &lws_status_patch(&status));
-    assert_eq!(stored["status"], serde_json::to_value(&status).unwrap());
 }
 
 #[test]
