@@ -11,7 +11,7 @@ use http::header::USER_AGENT;
 use kube::client::ClientBuilder;
 use kube::config::{KubeConfigOptions, Kubeconfig, KubeconfigError};
 use kube::{Client, Config};
-use lws_core::runtime::with_address;
+use lws_runtime::with_address;
 use tower::timeout::TimeoutLayer;
 use tower::util::MapErrLayer;
 use tower_http::timeout::ResponseBodyTimeoutLayer;
@@ -21,7 +21,7 @@ use crate::version;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The timeout that detects a dead connection during a list or watch. It must exceed
-/// [`WATCH_TIMEOUT_SECONDS`](lws_core::runtime::WATCH_TIMEOUT_SECONDS).
+/// [`WATCH_TIMEOUT_SECONDS`](lws_runtime::WATCH_TIMEOUT_SECONDS).
 const IDLE_TIMEOUT: Duration = Duration::from_secs(100);
 
 /// An error that prevents connecting to the API server.

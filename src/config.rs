@@ -10,8 +10,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 pub use gates::{FeatureGates, GATES, InvalidGates, parse as parse_feature_gates};
-use lws_core::model::FieldError;
-pub use lws_core::model::GoDuration;
+use lws_model::FieldError;
+pub use lws_model::GoDuration;
 use serde::{Deserialize, Serialize};
 use validator::Validate;
 

@@ -12,9 +12,9 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use jiff::Timestamp;
-use lws_core::controllers::leaderworkerset::incomplete_owners;
-use lws_core::model::ObjectKey;
-use lws_core::runtime::{
+use lws_leaderworkerset::incomplete_owners;
+use lws_model::ObjectKey;
+use lws_runtime::{
     Controller, NextAction, Observed, Planned, Reconcile, ReconcileOutcome, Snapshot,
 };
 use tokio::runtime::Handle;

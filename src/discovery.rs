@@ -7,10 +7,10 @@
 use std::time::Duration;
 
 use kube::Client;
-use lws_core::model::{
+use lws_model::{
     Capabilities, DisabledFeatures, DomainSupport, Kind, SchedulerProvider, ServedKinds,
 };
-use lws_core::runtime::error_chain;
+use lws_runtime::error_chain;
 use tokio::sync::watch;
 use tokio::time::timeout;
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use k8s_openapi::api::authentication::v1::SelfSubjectReview;
 use kube::api::PostParams;
 use kube::{Api, Client};
-use lws_core::runtime::error_chain;
+use lws_runtime::error_chain;
 use tokio::time::{sleep, timeout};
 
 const NAMESPACE_FILE: &str = "/var/run/secrets/kubernetes.io/serviceaccount/namespace";

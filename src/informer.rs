@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use futures::{Stream, StreamExt as _};
 use kube::runtime::watcher::{self, Event};
-use lws_core::cache::Change;
+use lws_cache::Change;
 use tokio::sync::Notify;
 
 /// An update from an informer.

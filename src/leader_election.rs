@@ -13,10 +13,10 @@ use kube::api::PostParams;
 use kube::runtime::watcher;
 use kube::runtime::watcher::Event;
 use kube::{Api, Client, Resource as _};
-use lws_core::runtime::leader_election::{
+use lws_runtime::leader_election::{
     ElectionAction, Elector, LeaseWriteFailure, Record, TimingError, Timings,
 };
-use lws_core::runtime::{api_status, error_chain};
+use lws_runtime::{api_status, error_chain};
 use lws_webhook::watch_events;
 use prometheus::{IntCounter, IntGauge};
 use tokio::time::Instant;

@@ -1,6 +1,6 @@
 //! The I/O layer of `lws-manager`: configuration, watches, writes, leader election and servers.
 //!
-//! All reconcile decisions are in `lws-core`. Start reading at [`manager`], which wires the
+//! All reconcile decisions are in `crates/`. Start reading at [`manager`], which wires the
 //! components together.
 
 pub mod api_writer;

@@ -56,7 +56,7 @@ fn filter(flags: &LogFlags) -> String {
         "warn"
     };
     format!(
-        "{libraries},kube_client::client=off,kube_runtime=error,setup={own_level},lws={own_level},lws_manager={own_level},lws_core={own_level},lws_webhook={own_level}"
+        "{libraries},kube_client::client=off,kube_runtime=error,setup={own_level},lws={own_level}"
     )
 }
 

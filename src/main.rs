@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use lws::flags::Flags;
 use lws::{logging, manager, version};
-use lws_core::runtime::error_chain;
+use lws_runtime::error_chain;
 use mimalloc::MiMalloc;
 
 /// mimalloc uses less CPU than glibc's allocator.

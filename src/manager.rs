@@ -12,7 +12,7 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use jiff::Timestamp;
 use kube::Client;
-use lws_core::runtime::{Runtime, error_chain};
+use lws_runtime::{Runtime, error_chain};
 use lws_webhook::{Tls, TlsError};
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::mpsc;

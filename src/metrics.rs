@@ -23,8 +23,8 @@ pub use access::{AuthError, Authorizer};
 pub use client::CountRequests;
 pub use groups::GroupMetrics;
 use jiff::Timestamp;
-use lws_core::runtime::Controller;
-use lws_core::runtime::workqueue::{ReconcileResult, Retry};
+use lws_runtime::Controller;
+use lws_runtime::workqueue::{ReconcileResult, Retry};
 use lws_webhook::Registrar;
 pub use progress::Progress;
 use prometheus::{

@@ -8,10 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use lws_core::cache::{Cache, Change, Object, Triggers};
-use lws_core::model::{Capabilities, Kind, ObjectKey, Target};
-use lws_core::runtime::workqueue::WorkItem;
-use lws_core::runtime::{COOLDOWN, Config, Controller, Dequeued, Observed, Runtime};
+use lws_cache::{Cache, Change, Object, Triggers};
+use lws_model::{Capabilities, Kind, ObjectKey, Target};
+use lws_runtime::workqueue::WorkItem;
+use lws_runtime::{COOLDOWN, Config, Controller, Dequeued, Observed, Runtime};
 use lws_webhook::PerNamespace;
 use parking_lot::{Condvar, Mutex, RwLock};
 use tokio::sync::{Notify, watch};

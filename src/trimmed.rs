@@ -5,7 +5,7 @@ use std::marker::PhantomData;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::Resource;
-use lws_core::model::decode::{DecodeErrors, Lenient};
+use lws_model::decode::{DecodeErrors, Lenient};
 use serde::{Deserialize, Deserializer};
 
 /// A [`Lenient<K, U>`] whose object is converted to `T`. Use it as `Api<Trimmed<K, T>>`.

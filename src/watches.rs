@@ -2,7 +2,7 @@
 //!
 //! To save memory, child objects are selected by label and trimmed to the fields that are used. The
 //! largest kinds are decoded into the partial types of [`wire`], which skip all other fields.
-//! [`Lenient`](lws_core::model::decode::Lenient) drops values that cannot be decoded, so that one
+//! [`Lenient`](lws_model::decode::Lenient) drops values that cannot be decoded, so that one
 //! bad object does not fail a LIST.
 
 mod monitor;
@@ -26,9 +26,9 @@ use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::label;
 use lws_api::rolescaler::DisaggregatedSetRoleScaler;
-use lws_core::cache::{Cache, Change, Object, Triggers};
-use lws_core::model::unsupported::Unsupported;
-use lws_core::model::{
+use lws_cache::{Cache, Change, Object, Triggers};
+use lws_model::unsupported::Unsupported;
+use lws_model::{
     ComputeDomain, Ds, Kind, Lws, RoleScaler, SchedulerProvider, VolcanoGroup, VolcanoGroupSpec,
     wire,
 };

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kube::Client;
-use lws_core::controllers::leaderworkerset::LeaderDenial;
-use lws_core::model::{Capabilities, Kind, ObjectKey, Target};
-use lws_core::policies::disruption::eviction;
-use lws_core::policies::faulty_nodes::AvoidedNodes;
+use lws_leaderworkerset::LeaderDenial;
+use lws_model::{Capabilities, Kind, ObjectKey, Target};
+use lws_policies::disruption::eviction;
+use lws_policies::faulty_nodes::AvoidedNodes;
 use lws_webhook::certs::{
     CertObserver, CertSource, CertStore, CertificateError, Lifetimes, RotatorConfig,
 };

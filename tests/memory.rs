@@ -23,7 +23,7 @@ use lws::watches;
 use lws_api::capacity::{MAX_AVOIDED_DOMAINS, MAX_RECLAIMED_GROUPS};
 use lws_api::json_size::JsonSize;
 use lws_api::names::label;
-use lws_core::model::SchedulerProvider;
+use lws_model::SchedulerProvider;
 use parking_lot::Mutex;
 use peak_alloc::PeakAlloc;
 use tokio::sync::Notify;

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use http::StatusCode;
 use kube::core::Status;
-use lws_core::plan::denial::ApiDenial;
-use lws_core::plan::executor::Request;
-use lws_core::plan::outcome::{ErrorKind, Failure};
+use lws_plan::denial::ApiDenial;
+use lws_plan::executor::Request;
+use lws_plan::outcome::{ErrorKind, Failure};
 
 /// The delay after a 429 without a `Retry-After` header.
 const DEFAULT_RETRY_AFTER: Duration = Duration::from_secs(1);

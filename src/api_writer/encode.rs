@@ -4,10 +4,10 @@ use http::Method;
 use http::header::{ACCEPT, CONTENT_TYPE};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{DeleteOptions, Preconditions};
 use lws_api::names::{FIELD_MANAGER, PATCH_FIELD_MANAGER, label};
-use lws_core::model::{Kind, Target};
-use lws_core::plan::Subresource;
-use lws_core::plan::executor::Request;
-use lws_core::resources::revision::canonical;
+use lws_model::{Kind, Target};
+use lws_plan::Subresource;
+use lws_plan::executor::Request;
+use lws_resources::revision::canonical;
 use serde_json::{json, to_vec};
 
 const JSON: &str = "application/json";
@@ -163,7 +163,7 @@ fn object_path(target: &Target) -> Result<String, String> {
 
 #[cfg(test)]
 mod tests {
-    use lws_core::model::ObjectKey;
+    use lws_model::ObjectKey;
 
     use super::*;
 

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use http::{Method, Response, StatusCode};
 use kube::client::Body;
-use lws_core::model::{Kind, ObjectKey, Target};
-use lws_core::plan::outcome::{Expectation, Outcome};
-use lws_core::plan::ownership::ExpectedController;
-use lws_core::plan::{
+use lws_model::{Kind, ObjectKey, Target};
+use lws_plan::outcome::{Expectation, Outcome};
+use lws_plan::ownership::ExpectedController;
+use lws_plan::{
     Intent, OnAlreadyExists, OnError, Precondition, Propagation, Reason, Requirement, Step,
     Subresource,
 };

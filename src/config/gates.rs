@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use lws_core::model::{FieldError, FieldErrorType};
+use lws_model::{FieldError, FieldErrorType};
 
 /// All feature gates with their defaults, sorted by name. A gate that is off by default is alpha.
 /// The others are stable, and exist so that an installation can disable a feature and drop its RBAC

@@ -1,7 +1,7 @@
 //! Validates the values of a configuration.
 
-use lws_core::admission::formats::{is_dns1035_label, is_dns1123_subdomain};
-use lws_core::model::{ErrorList, FieldError, FieldErrorType};
+use lws_admission::formats::{is_dns1035_label, is_dns1123_subdomain};
+use lws_model::{ErrorList, FieldError, FieldErrorType};
 use validator::ValidationError;
 
 use super::{ClientConnection, Configuration, GangSchedulingManagement, gates};

@@ -4,9 +4,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::FutureExt as _;
-use lws_core::cache::{Change, Triggers};
-use lws_core::model::Pod;
-use lws_core::runtime::Runtime;
+use lws_cache::{Change, Triggers};
+use lws_model::Pod;
+use lws_runtime::Runtime;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::task::JoinHandle;
 

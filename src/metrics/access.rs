@@ -9,7 +9,7 @@ use k8s_openapi::api::authorization::v1::{
 };
 use kube::api::PostParams;
 use kube::{Api, Client};
-use lws_core::runtime::error_chain;
+use lws_runtime::error_chain;
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;

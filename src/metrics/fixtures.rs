@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::{annotation, ds_label, label};
-use lws_core::model::{Lws, Pod, wire};
+use lws_model::{Lws, Pod, wire};
 use prometheus::TextEncoder;
 use prometheus::proto::MetricFamily;
 use serde_json::{Value, json};

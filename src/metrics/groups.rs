@@ -12,9 +12,9 @@ use std::sync::Arc;
 
 use jiff::{SignedDuration, Timestamp};
 use lws_api::failure::RecentFailure;
-use lws_core::cache::Cache;
-use lws_core::controllers::group::GroupSnapshot;
-use lws_core::model::{FailureClass, Group, GroupView, Kind, Lws, ObjectKey, Pod, Uid};
+use lws_cache::Cache;
+use lws_group::GroupSnapshot;
+use lws_model::{FailureClass, Group, GroupView, Kind, Lws, ObjectKey, Pod, Uid};
 use lws_webhook::Registrar;
 use parking_lot::Mutex;
 use prometheus::{Histogram, HistogramOpts, HistogramVec, IntCounterVec, Registry, Result};

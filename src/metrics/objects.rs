@@ -6,12 +6,12 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use lws_core::cache::Cache;
-use lws_core::controllers::counted_recreations;
-use lws_core::model::{Kind, ObjectKey};
-use lws_core::plan::Intervention;
-use lws_core::runtime::Runtime;
-use lws_core::status::progress::DEADLINE_EXCEEDED;
+use lws_cache::Cache;
+use lws_model::{Kind, ObjectKey};
+use lws_plan::Intervention;
+use lws_policies::removal::counted_recreations;
+use lws_runtime::Runtime;
+use lws_status::progress::DEADLINE_EXCEEDED;
 use lws_webhook::Registrar;
 use prometheus::proto::MetricFamily;
 use prometheus::{Registry, Result};

@@ -5,11 +5,11 @@ use std::mem::{Discriminant, discriminant};
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use lws_core::model::{Kind, ObjectKey, Uid};
-use lws_core::plan::outcome::Outcome;
-use lws_core::plan::{Intervention, Plan};
-use lws_core::runtime::{Controller, Planned, Reconcile};
-use lws_core::status::conditions::find_true;
+use lws_model::{Kind, ObjectKey, Uid};
+use lws_plan::outcome::Outcome;
+use lws_plan::{Intervention, Plan};
+use lws_runtime::{Controller, Planned, Reconcile};
+use lws_status::conditions::find_true;
 use lws_webhook::Registrar;
 use parking_lot::Mutex;
 use prometheus::{HistogramVec, Registry};
@@ -230,9 +230,9 @@ impl Progress {
 
 #[cfg(test)]
 mod tests {
-    use lws_core::model::Target;
-    use lws_core::plan::outcome::StepResult;
-    use lws_core::plan::{Intent, Precondition, Propagation, Reason, Step};
+    use lws_model::Target;
+    use lws_plan::outcome::StepResult;
+    use lws_plan::{Intent, Precondition, Propagation, Reason, Step};
 
     use super::*;
 
@@ -249,7 +249,7 @@ mod tests {
 
     #[test]
     fn every_recreation_has_a_zero_sample() {
-        let labels = lws_core::controllers::counted_recreations()
+        let labels = lws_policies::removal::counted_recreations()
             .into_iter()
             .map(|it| match it {
                 Intervention::Recreation { reason, cause } => format!("{reason}/{cause}"),

@@ -1,7 +1,7 @@
 //! The labels of the metrics that describe both kinds of set.
 
 use lws_api::names::ds_label;
-use lws_core::model::{Kind, Lws, ObjectKey};
+use lws_model::{Kind, Lws, ObjectKey};
 
 /// The subject of a metric series: a role of a DisaggregatedSet, or a standalone LeaderWorkerSet.
 ///

@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::names::ds_label;
-use lws_core::cache::{Cache, Triggers};
-use lws_core::model::serving::scarcest_role;
-use lws_core::model::state::replacements::Cause;
-use lws_core::model::{Ds, Group, Kind, Lws, Meta, ObjectKey, Pod};
-use lws_core::policies::disruption::budget::DISRUPTION_PROTECTED;
-use lws_core::status::conditions::{NODE_LOST, SURGE_EVICTION, find_true};
+use lws_cache::{Cache, Triggers};
+use lws_model::serving::scarcest_role;
+use lws_model::state::replacements::Cause;
+use lws_model::{Ds, Group, Kind, Lws, Meta, ObjectKey, Pod};
+use lws_policies::disruption::budget::DISRUPTION_PROTECTED;
+use lws_status::conditions::{NODE_LOST, SURGE_EVICTION, find_true};
 use lws_webhook::Registrar;
 use prometheus::{IntGaugeVec, Result};
 

@@ -1,5 +1,5 @@
-use lws_core::cache::{Cache, Change};
-use lws_core::model::{Kind, Lws, ObjectKey};
+use lws_cache::{Cache, Change};
+use lws_model::{Kind, Lws, ObjectKey};
 use serde_json::json;
 
 use super::*;

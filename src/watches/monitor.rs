@@ -9,11 +9,11 @@ use kube::Client;
 use kube::runtime::events::{Event as KubeEvent, EventType, Recorder, Reporter};
 use kube::runtime::watcher;
 use lws_api::names::{FIELD_MANAGER, WATCH_FAILED, WATCH_RECOVERED};
-use lws_core::cache::Object;
-use lws_core::model::decode::DecodeErrors;
-use lws_core::model::{Meta, Target, Uid};
-use lws_core::plan::events::{Action, Event, Reference};
-use lws_core::runtime::error_chain;
+use lws_cache::Object;
+use lws_model::decode::DecodeErrors;
+use lws_model::{Meta, Target, Uid};
+use lws_plan::events::{Action, Event, Reference};
+use lws_runtime::error_chain;
 use parking_lot::Mutex;
 
 use super::Watched;
@@ -187,7 +187,7 @@ mod tests {
     use k8s_openapi::api::core::v1::Service;
     use kube::Api;
     use kube::client::Body;
-    use lws_core::model::Kind;
+    use lws_model::Kind;
     use serde_json::Value;
 
     use super::*;
@@ -233,7 +233,7 @@ mod tests {
             client.clone(),
             events.clone(),
         ));
-        let api = Api::<Trimmed<Service, lws_core::model::Service>>::all(transport::wrap(
+        let api = Api::<Trimmed<Service, lws_model::Service>>::all(transport::wrap(
             client,
             monitor.clone(),
         ));

@@ -1,5 +1,5 @@
 //! The webhook for `pods/eviction`. It executes the decisions of
-//! [`lws_core::policies::disruption::eviction`].
+//! [`lws_policies::disruption::eviction`].
 //!
 //! Under a `disruptionPolicy`, a request to evict a worker pod evicts its leader pod instead, so
 //! that a PodDisruptionBudget counts whole groups.
@@ -27,12 +27,10 @@ use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
 use kube::core::Status;
 use kube::{Api, Client};
 use lws_api::names::FIELD_MANAGER;
-use lws_core::model::wire::{WireNode, WirePod};
-use lws_core::model::{Meta, ObjectKey, Pod, Uid};
-use lws_core::policies::disruption::eviction::{
-    EvictionDecision, EvictionRequest, is_draining, is_new,
-};
-use lws_core::runtime::error_chain;
+use lws_model::wire::{WireNode, WirePod};
+use lws_model::{Meta, ObjectKey, Pod, Uid};
+use lws_policies::disruption::eviction::{EvictionDecision, EvictionRequest, is_draining, is_new};
+use lws_runtime::error_chain;
 use parking_lot::Mutex;
 use serde::Deserialize;
 use tokio::sync::Semaphore;

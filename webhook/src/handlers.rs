@@ -1,4 +1,4 @@
-//! Decodes AdmissionReviews, calls [`lws_core::admission`], and encodes the responses.
+//! Decodes AdmissionReviews, calls [`lws_admission`], and encodes the responses.
 
 use std::sync::Arc;
 
@@ -7,14 +7,14 @@ use kube::core::admission::{
     AdmissionRequest, AdmissionResponse, AdmissionReview, META_API_VERSION_V1, META_KIND, Operation,
 };
 use kube::core::{DynamicObject, Status};
+use lws_admission::workload::replicas;
+use lws_admission::workload::template_edit::ObjectUpdate;
+use lws_admission::{pod, requester, set};
 use lws_api::json_size::JsonSize;
 use lws_api::names::label;
-use lws_core::admission::workload::replicas;
-use lws_core::admission::workload::template_edit::ObjectUpdate;
-use lws_core::admission::{pod, requester, set};
-use lws_core::controllers::leaderworkerset::LeaderDenial;
-use lws_core::model::{Capabilities, Kind, Meta, ObjectKey, StatefulSet, Target, decode};
-use lws_core::policies::faulty_nodes::AvoidedNodes;
+use lws_leaderworkerset::LeaderDenial;
+use lws_model::{Capabilities, Kind, Meta, ObjectKey, StatefulSet, Target, decode};
+use lws_policies::faulty_nodes::AvoidedNodes;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};

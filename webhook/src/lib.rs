@@ -1,6 +1,6 @@
 //! The HTTPS admission server and its certificates.
 //!
-//! [`lws_core::admission`] makes the decisions. This crate decodes requests, limits the resources
+//! [`lws_admission`] makes the decisions. This crate decodes requests, limits the resources
 //! that each client and namespace can use, and rotates certificates. The manager also uses
 //! [`Server`] for its metrics and probe ports, [`watch_events`] for its watches, and
 //! [`PerNamespace`] for its own limits.

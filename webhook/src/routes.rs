@@ -12,7 +12,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use axum::{Extension, Router};
 use kube::core::Status;
-use lws_core::model::{Capabilities, Meta, ObjectKey, StatefulSet, Target};
+use lws_model::{Capabilities, Meta, ObjectKey, StatefulSet, Target};
 use strum::IntoEnumIterator as _;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;

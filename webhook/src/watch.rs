@@ -5,7 +5,7 @@ use std::fmt::Debug;
 use futures::{Stream, StreamExt as _};
 use kube::Api;
 use kube::runtime::watcher::{self, Event, watcher};
-use lws_core::runtime::{WATCH_TIMEOUT_SECONDS, api_status, error_chain};
+use lws_runtime::{WATCH_TIMEOUT_SECONDS, api_status, error_chain};
 use lws_watch::with_backoff;
 use serde::de::DeserializeOwned;
 

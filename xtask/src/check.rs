@@ -10,7 +10,6 @@ use lws_testenv::{Progress, Tool, Tools, clear_package_env};
 use crate::citations;
 use crate::crds;
 use crate::docs;
-use crate::imports;
 use crate::manifests;
 use crate::repository::{self, cargo};
 
@@ -23,13 +22,12 @@ pub struct Arguments {}
 pub type Check = (&'static str, fn() -> Result<()>);
 
 /// The checks of the `lint` suite, quickest first.
-pub const CHECKS: [Check; 11] = [
+pub const CHECKS: [Check; 10] = [
     ("format", format),
     ("cited tests", citations::check),
     ("dependency features", dependency_features),
     ("documentation", docs::check),
     ("links", links),
-    ("imports", imports::check),
     ("crds", crds::check_committed),
     ("manifests", manifests::check_committed),
     ("generated documentation", docs::check_committed),

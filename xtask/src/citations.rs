@@ -13,7 +13,7 @@ pub fn check() -> Result<()> {
     for (path, text) in &sources {
         let functions = text.split("fn ").filter_map(|rest| rest.split_once('('));
         known.extend(functions.map(|(name, _)| name));
-        if path.starts_with("crates/sim") {
+        if path.starts_with("testing/sim") {
             known.extend(text.split('"'));
         }
     }

@@ -99,7 +99,7 @@ pub fn check() -> Result<()> {
         ("docs/reference/names.md", missing_names(&source, &names)),
         (
             "docs/reference/events.md",
-            missing_events(&core_sources(&root)?, &events),
+            missing_events(&product_sources(&root)?, &events),
         ),
         ("docs/SUMMARY.md", missing_pages(&root, &pages, &index)),
     ] {
@@ -115,10 +115,10 @@ pub fn check() -> Result<()> {
     bail!("{}", errors.join("\n"))
 }
 
-/// Concatenates the sources of `lws-core`, without inline test modules.
-fn core_sources(root: &Path) -> Result<String> {
+/// Concatenates the sources in `crates`, without inline test modules.
+fn product_sources(root: &Path) -> Result<String> {
     let mut files = Vec::new();
-    collect(&root.join("crates/core/src"), "rs", &mut files)?;
+    collect(&root.join("crates"), "rs", &mut files)?;
     let mut text = String::new();
     for file in files {
         let source = fs::read_to_string(file)?;

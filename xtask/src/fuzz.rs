@@ -1,4 +1,4 @@
-//! `cargo xtask fuzz`: runs the targets of `crates/fuzz` under libFuzzer on stable Rust.
+//! `cargo xtask fuzz`: runs the targets of `testing/fuzz` under libFuzzer on stable Rust.
 //!
 //! Workspace packages are instrumented by `rustc-with-coverage`; dependencies are not.
 
@@ -16,9 +16,9 @@ const EXAMPLES: &str = "Examples:
   cargo xtask fuzz pod --seconds 600    runs one target for longer
   cargo xtask fuzz pod --keep           also adds failing and coverage-raising inputs to the corpus
 
-The targets are the directories of crates/fuzz/corpus. Building libFuzzer needs a C++ compiler.";
+The targets are the directories of testing/fuzz/corpus. Building libFuzzer needs a C++ compiler.";
 
-const PACKAGE: &str = "crates/fuzz";
+const PACKAGE: &str = "testing/fuzz";
 /// The limits on the time, memory and length of one input. They allow for instrumentation and the
 /// fake API server. The length is measured before `$repeat` and `$nest` directives are expanded.
 const LIMITS: [&str; 4] = [
@@ -189,7 +189,7 @@ mod tests {
 #2\tINITED cov: 10 ft: 11 corp: 1/1b exec/s: 0 rss: 40Mb
 #8\tNEW    cov: 12 ft: 14 corp: 2/3b lim: 4 exec/s: 0 rss: 40Mb L: 2/2 MS: 1 Custom-
 
-thread 'main' panicked at crates/fuzz/src/main.rs:17:5:
+thread 'main' panicked at testing/fuzz/src/main.rs:17:5:
 an admitted pod is changed again
 stat::number_of_executed_units: 4711
 stat::average_exec_per_sec:     15

@@ -15,7 +15,6 @@ mod deploy;
 mod docs;
 mod fuzz;
 mod generated;
-mod imports;
 mod manifests;
 mod release;
 mod repository;

@@ -1,5 +1,5 @@
 //! `cargo xtask soak` and `cargo xtask replay`: runs long fault-injection tests, and replays a
-//! seeded run of the deterministic cluster simulator in `crates/sim`.
+//! seeded run of the deterministic cluster simulator in `testing/sim`.
 
 use std::process::Command;
 
@@ -95,7 +95,7 @@ fn scenario(case: &str) -> Command {
     command
 }
 
-/// Returns the command that runs an example of `crates/sim`, which prints the data of a diagram.
+/// Returns the command that runs an example of `testing/sim`, which prints the data of a diagram.
 pub fn example(name: &str) -> Command {
     cargo(&["run", "--quiet", "--example", name])
 }

@@ -1,6 +1,6 @@
 //! Fixtures for admission tests.
 
-use crate::model::ErrorList;
+use lws_model::ErrorList;
 
 /// Returns `<path>: <type>` for each error.
 pub(super) fn summaries(errors: &ErrorList) -> Vec<String> {

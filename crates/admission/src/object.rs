@@ -4,14 +4,13 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use lws_api::disaggregatedset::MAX_ROLES;
+use lws_model::decode::{DecodeErrors, decode_pruning};
+use lws_model::json::raw;
+use lws_model::{FieldError, FieldErrorType, Kind};
+use lws_resources::templates::without_nulls;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-
-use crate::model::decode::{DecodeErrors, decode_pruning};
-use crate::model::json::raw;
-use crate::model::{FieldError, FieldErrorType, Kind};
-use crate::revision::without_nulls;
 
 /// The fields of `ObjectMeta` that are validated. Absent fields are empty.
 #[derive(Debug, Default, Deserialize)]

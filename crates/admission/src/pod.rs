@@ -15,18 +15,17 @@ mod tpu;
 use json_patch::Patch;
 use k8s_openapi::api::core::v1::{PodReadinessGate, PodSchedulingGate};
 use lws_api::names::{GROUP_READY, REPLACEMENT_GATE, annotation, label};
+use lws_model::identity::{Subgroups, group_key, hash_group_key, short_key, subgroup_key};
+use lws_model::json::{list_at, str_at};
+use lws_model::state::{self, Annotated};
+use lws_model::{Capabilities, ObjectKey};
+use lws_plan::scheduling_gate::COST_WHILE_GATED;
+use lws_policies::faulty_nodes::AvoidedNodes;
 use object::{MemberRole, SubmittedPod};
 use placement::{Colocation, PlacementUnit, add_exclusive_terms};
 use serde_json::{Value, json};
 use thiserror::Error;
 pub(super) use tpu::{has_own_hosts, requests_tpus};
-
-use crate::model::identity::{Subgroups, group_key, hash_group_key, short_key, subgroup_key};
-use crate::model::json::{list_at, str_at};
-use crate::model::state::{self, Annotated};
-use crate::model::{Capabilities, ObjectKey};
-use crate::plan::scheduling_gate::COST_WHILE_GATED;
-use crate::policies::faulty_nodes::AvoidedNodes;
 
 /// Maximum number of bytes that admission adds to a pod. etcd stores 1.5 MiB per object by default.
 const MAX_ADDED_BYTES: usize = 1 << 20;

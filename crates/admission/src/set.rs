@@ -19,13 +19,13 @@ mod volcano;
 mod write_back;
 
 use json_patch::PatchOperation;
+use lws_model::{Capabilities, ErrorList, Kind};
 use serde_json::Value;
 
 pub use self::claim_finalizer::validate_deletion;
 use super::object::is_terminating;
 use super::requester;
 use super::workload::template_edit::ObjectUpdate;
-use crate::model::{Capabilities, ErrorList, Kind};
 
 /// The result of [`mutate`].
 #[derive(Debug)]

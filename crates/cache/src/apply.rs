@@ -3,12 +3,13 @@
 use std::cmp::Ordering;
 use std::time::Duration;
 
-use super::change::{Change, Object, deltas};
-use super::{Cache, Triggers, blocked_pods, replace, template_key, triggers, update_index};
-use crate::model::{
+use lws_model::{
     ControllerRef, Deployment, Ds, Kind, Lws, Meta, ObjectKey, Pod, ReplicaSet, Revision,
     RoleScaler, Service, StatefulSet, Uid, resource_version,
 };
+
+use super::change::{Change, Object, deltas};
+use super::{Cache, Triggers, blocked_pods, replace, template_key, triggers, update_index};
 
 impl Cache {
     /// Applies a LeaderWorkerSet watch event or list, and returns the keys to reconcile.

@@ -3,14 +3,15 @@
 
 use std::sync::Arc;
 
+use lws_model::numbers::count;
+use lws_model::{Cause, Lws, Pod};
+
 use super::change::Delta;
 use super::{Cache, Triggers};
-use crate::model::numbers::count;
-use crate::model::{Cause, Lws, Pod};
 
 impl Cache {
     /// Returns the pods of `lws` that cannot start or become ready, ordered by name.
-    pub(crate) fn blocked_pods(&self, lws: &Lws) -> Vec<Arc<Pod>> {
+    pub fn blocked_pods(&self, lws: &Lws) -> Vec<Arc<Pod>> {
         // Do not report a leader as blocked if the containers of its whole group are ready. It only
         // waits for lws to set the condition of its readiness gate.
         let is_about_to_be_ready = |pod: &Arc<Pod>| {

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use lws_api::names::label;
-
-use super::Cache;
-use super::index::Edit;
-use crate::model::{
+use lws_model::{
     ComputeDomain, Deployment, Ds, Lws, Meta, Node, ObjectKey, Pdb, Pod, PodGroup, PriorityClass,
     ReplicaSet, Revision, RoleScaler, Service, StatefulSet, VolcanoGroup, VolumeClaim, Workload,
 };
+
+use super::Cache;
+use super::index::Edit;
 
 /// A watch event or a LIST response for one kind.
 #[derive(Clone, Debug, PartialEq)]

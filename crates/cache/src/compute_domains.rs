@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
+use lws_model::state::compute_domain;
+use lws_model::{ComputeDomain, Kind, Lws, ObjectKey, Pod};
+
 use super::change::{Change, Delta, Objects, deltas};
 use super::index::Index;
 use super::{Cache, Triggers, replace};
-use crate::model::state::compute_domain;
-use crate::model::{ComputeDomain, Kind, Lws, ObjectKey, Pod};
 
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub(super) struct ComputeDomains {

@@ -5,9 +5,9 @@
 //! off instead of recreating the StatefulSet in a tight loop.
 
 use jiff::Timestamp;
+use lws_model::{Kind, StatefulSet, Uid};
 
 use super::Cache;
-use crate::model::{Kind, StatefulSet, Uid};
 
 /// The deletions of one leader's worker StatefulSet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

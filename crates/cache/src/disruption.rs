@@ -7,13 +7,13 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{annotation, ds_label, label};
+use lws_model::state::replacements::{self, Replacement};
+use lws_model::{EVICTED, Kind, Lws, Node, ObjectKey, Pdb, Pod, Uid};
 
 use super::change::{Delta, Object, Objects, deltas, in_namespace};
 use super::index::Index;
 use super::triggers::controlling_lws;
 use super::{Cache, Change, Triggers, controller_uid, replace, update_index};
-use crate::model::state::replacements::{self, Replacement};
-use crate::model::{EVICTED, Kind, Lws, Node, ObjectKey, Pdb, Pod, Uid};
 
 #[derive(Clone, Debug, PartialEq, Default)]
 pub(super) struct Disruptions {
@@ -82,10 +82,7 @@ impl Cache {
     /// Returns the sets of all namespaces that have an unschedulable pod, or are replacing a group.
     /// With `includes_unready`, also returns the sets that lack a ready group, which visits every
     /// set.
-    pub(crate) fn sets_that_need_nodes(
-        &self,
-        includes_unready: bool,
-    ) -> impl Iterator<Item = &Lws> {
+    pub fn sets_that_need_nodes(&self, includes_unready: bool) -> impl Iterator<Item = &Lws> {
         let mut keys = BTreeSet::from_iter(self.disruptions.replacing.keys().map(|(key, _)| key));
         keys.extend(self.pods.unschedulable.values());
         if includes_unready {
@@ -211,7 +208,7 @@ impl Cache {
 
     /// If a node was cordoned or uncordoned, enqueues the sets that maintain the
     /// PodDisruptionBudgets of its pods. A set may have to
-    /// [exclude](crate::policies::disruption::stranded) such pods from its budget so that the drain
+    /// [exclude](lws_policies::disruption::stranded) such pods from its budget so that the drain
     /// can finish.
     pub(super) fn trigger_for_cordon(&self, delta: &Delta<Node>, triggers: &mut Triggers) {
         let is_cordoned = |node: &Option<Arc<Node>>| node.as_ref().is_some_and(|it| it.is_cordoned);

@@ -8,11 +8,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use lws_api::capacity::{MAX_NODE_FAILURES, NodeFailure};
+use lws_model::state::failure_log::{FailureLog, failed_start_of, missed_deadline};
+use lws_model::{Ds, KUEUE_TIMEOUT, Kind, Lws, Pod, Uid, state};
 
 use super::change::{Delta, in_namespace};
 use super::{Cache, TOMBSTONE_TTL, Triggers};
-use crate::model::state::failure_log::{FailureLog, failed_start_of, missed_deadline};
-use crate::model::{Ds, KUEUE_TIMEOUT, Kind, Lws, Pod, Uid, state};
 
 /// The failed starts that are not yet stored in the status of a LeaderWorkerSet or
 /// DisaggregatedSet.
@@ -40,7 +40,7 @@ impl Cache {
     }
 
     /// Returns the non-empty logs of node failures of all sets in a namespace.
-    pub(crate) fn failure_logs_in(&self, namespace: &str) -> Vec<FailureLog> {
+    pub fn failure_logs_in(&self, namespace: &str) -> Vec<FailureLog> {
         // Skip a set whose spec cannot be decoded. Its `avoidNodes` policy is unknown, so its
         // `status.nodeFailures` must be left alone.
         let of_lws = self

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use crate::model::ObjectKey;
+use lws_model::ObjectKey;
 
 /// An operation on an index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,6 +6,11 @@
 //! maintains the cache, so that it does not miss a worker's deletion during a failover.
 //!
 //! Iteration is ordered by name, so plans do not depend on the order of watch events.
+//!
+//! Indexes, triggers and facts that only a watch event shows belong here. Decisions about those facts
+//! do not.
+
+#![deny(missing_docs)]
 
 mod apply;
 mod blocked_pods;
@@ -39,6 +44,13 @@ use std::sync::Arc;
 use lws_api::failure::RecentFailure;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{ds_label, label};
+use lws_model::state::Restart;
+use lws_model::{
+    Deployment, Ds, Group, GroupView, Health, IgnoredContainers, Kind, Lws, Meta, Node, ObjectKey,
+    Pod, ReplicaSet, Revision, RoleScaler, Service, StatefulSet, Target, Uid, VolumeClaim,
+    membership, resource_version,
+};
+use lws_plan::outcome::{Expectation, Written};
 
 pub use self::change::{Change, Object};
 use self::change::{Delta, Objects};
@@ -46,19 +58,12 @@ pub use self::deleted_worker_sts::WorkerStsDeletions;
 use self::index::Index;
 pub use self::nodes::LostNodes;
 use self::pods::Pods;
-pub(crate) use self::pods::leader_name;
+pub use self::pods::leader_name;
 pub use self::pods::{CachedGroup, TOMBSTONE_TTL, Tombstone};
-pub(crate) use self::role_scope::RoleScope;
+pub use self::role_scope::RoleScope;
 use self::scheduling::Gangs;
 pub use self::scheduling::{PodGroups, PriorityClasses};
 pub use self::triggers::Triggers;
-use crate::model::state::Restart;
-use crate::model::{
-    Deployment, Ds, Group, GroupView, Health, IgnoredContainers, Kind, Lws, Meta, Node, ObjectKey,
-    Pod, ReplicaSet, Revision, RoleScaler, Service, StatefulSet, Target, Uid, VolumeClaim,
-    membership, resource_version,
-};
-use crate::plan::outcome::{Expectation, Written};
 
 /// The watched objects, their indexes, and recently deleted pods. Cloning the cache does not copy
 /// the objects. The `_by_lws` and `_by_ds` indexes use the label that names a LeaderWorkerSet or
@@ -144,7 +149,7 @@ impl Cache {
     }
 
     /// Returns the leader of the group that `pod` belongs to. For a leader, this is the pod itself.
-    pub(crate) fn leader_of(&self, pod: &Pod) -> Option<&Arc<Pod>> {
+    pub fn leader_of(&self, pod: &Pod) -> Option<&Arc<Pod>> {
         self.pod(&pods::group_of(pod))
     }
 
@@ -178,7 +183,7 @@ impl Cache {
 
     /// Returns the metadata of the workload that runs the leaders: a StatefulSet for Ordinal
     /// identity, or a Deployment for Hash.
-    pub(crate) fn leader_workload(&self, lws: &Lws) -> Option<&Meta> {
+    pub fn leader_workload(&self, lws: &Lws) -> Option<&Meta> {
         match lws.spec.group_identity() {
             GroupIdentity::Ordinal => self.stateful_set(lws.key()).map(|it| &it.meta),
             GroupIdentity::Hash => self.deployment(lws.key()).map(|it| &it.meta),
@@ -188,7 +193,7 @@ impl Cache {
     /// Returns whether the leaders' StatefulSet or ReplicaSets have fewer pods than their
     /// `replicas`. This counts the cached pods, because a StatefulSet's `status.replicas` includes
     /// pods that a scale-down is removing, which could hide a missing leader.
-    pub(crate) fn lacks_leaders(&self, lws: &Lws) -> bool {
+    pub fn lacks_leaders(&self, lws: &Lws) -> bool {
         let leaders = self.leaders_of(lws.key());
         let (existing, replicas) = match lws.spec.group_identity() {
             GroupIdentity::Ordinal => {
@@ -362,7 +367,7 @@ impl Cache {
     }
 
     /// Returns the DisaggregatedSet that controls `lws`, matched by name and UID.
-    pub(crate) fn controlling_ds(&self, lws: &Lws) -> Option<&Arc<Ds>> {
+    pub fn controlling_ds(&self, lws: &Lws) -> Option<&Arc<Ds>> {
         let owner = lws.meta.controller_ref.as_ref()?;
         self.disaggregated_set(&lws.key().sibling(&owner.name))
             .filter(|ds| ds.meta.uid == owner.uid)
@@ -395,7 +400,7 @@ impl Cache {
 
     /// Returns `lws` and, if a DisaggregatedSet controls it, the other LeaderWorkerSets of that
     /// DisaggregatedSet.
-    pub(crate) fn peers_of<'a>(&'a self, lws: &'a Lws) -> impl Iterator<Item = &'a Lws> {
+    pub fn peers_of<'a>(&'a self, lws: &'a Lws) -> impl Iterator<Item = &'a Lws> {
         let others = self
             .siblings_of(lws)
             .filter(|other| other.meta.controller_ref.is_some() && other.key() != lws.key());
@@ -404,7 +409,7 @@ impl Cache {
 
     /// Returns whether `lws` or its DisaggregatedSet has old groups or children to replace, even if
     /// the rollout is stopped.
-    pub(crate) fn is_rolling_out(&self, lws: &Lws) -> bool {
+    pub fn is_rolling_out(&self, lws: &Lws) -> bool {
         let revision = lws.meta.label(ds_label::REVISION);
         self.peers_of(lws).any(|peer| {
             peer.status.record.is_updating() || peer.meta.label(ds_label::REVISION) != revision

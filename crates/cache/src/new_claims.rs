@@ -11,9 +11,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use lws_model::{Kind, Lws, RetentionPolicy, Uid, VolumeClaim};
+
 use super::change::Delta;
 use super::{Cache, TOMBSTONE_TTL};
-use crate::model::{Kind, Lws, RetentionPolicy, Uid, VolumeClaim};
 
 /// The unadopted claims of one LeaderWorkerSet with `whenDeleted: Delete`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -27,7 +28,7 @@ pub(super) struct NewClaims {
 impl Cache {
     /// Returns whether a StatefulSet created `claim` under `whenDeleted: Delete`, and no set has
     /// adopted it yet.
-    pub(crate) fn is_new_claim(&self, claim: &VolumeClaim) -> bool {
+    pub fn is_new_claim(&self, claim: &VolumeClaim) -> bool {
         let meta = &claim.meta;
         let seen = meta.lws_key().and_then(|set| self.new_claims.get(&set));
         meta.is_adoptable() && seen.is_some_and(|seen| seen.claims.contains(&meta.uid))

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use jiff::{SignedDuration, Timestamp};
+use lws_model::{Lws, Node, NodeState, ObjectKey, Pod};
 
 use super::change::{Change, Delta, deltas};
 use super::pods::group_of;
 use super::{Cache, Triggers, replace};
-use crate::model::{Lws, Node, NodeState, ObjectKey, Pod};
 
 /// The *lost* nodes: those that are not ready, and those that were deleted while they had pods.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -57,7 +57,7 @@ impl LostNodes {
 
 impl Cache {
     /// Returns the state of the pod's node if that node is not ready or was deleted.
-    pub(crate) fn lost_node_of(&self, pod: &Pod) -> Option<NodeState> {
+    pub fn lost_node_of(&self, pod: &Pod) -> Option<NodeState> {
         if !pod.is_bound() {
             return None;
         }
@@ -76,7 +76,7 @@ impl Cache {
 
     /// Returns whether the pod's node is cordoned or deleted. A deleted node counts, because cloud
     /// providers delete a node after draining it.
-    pub(crate) fn is_on_drained_node(&self, pod: &Pod) -> bool {
+    pub fn is_on_drained_node(&self, pod: &Pod) -> bool {
         self.node(&pod.node).is_some_and(|node| node.is_cordoned)
             || self.lost_node_of(pod) == Some(NodeState::Deleted)
     }
@@ -138,7 +138,7 @@ impl Cache {
     /// - On a lost node, that is `nodeLost.afterSeconds` after the loss, or never if lws will
     ///   force-delete the pod.
     /// - Otherwise the pod must be [stuck terminating](Self::stuck_at) and past its grace period.
-    pub(crate) fn blocks_replacement_at(&self, lws: &Lws, pod: &Pod) -> Option<Timestamp> {
+    pub fn blocks_replacement_at(&self, lws: &Lws, pod: &Pod) -> Option<Timestamp> {
         let Some(node) = self.lost_node_of(pod) else {
             return Some(self.stuck_at(pod)?.max(pod.overdue_at()?));
         };
@@ -270,10 +270,7 @@ impl Cache {
     }
 
     /// Returns the pods that are bound to a node.
-    pub(crate) fn pods_on<'a>(
-        &'a self,
-        node: &str,
-    ) -> impl Iterator<Item = &'a Arc<Pod>> + use<'a> {
+    pub fn pods_on<'a>(&'a self, node: &str) -> impl Iterator<Item = &'a Arc<Pod>> + use<'a> {
         self.pods.by_node.lookup(&node.into(), &self.pods.objects)
     }
 }

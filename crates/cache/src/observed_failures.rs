@@ -2,14 +2,14 @@
 //! If each group wrote the status itself, write conflicts would slow the recovery of many groups.
 
 use lws_api::failure::RecentFailure;
+use lws_model::Lws;
+use lws_model::state::recent_failures;
 
 use super::{Cache, Triggers};
-use crate::model::Lws;
-use crate::model::state::recent_failures;
 
 impl Cache {
     /// Returns the latest failures that this manager has observed in the groups of `lws`.
-    pub(crate) fn observed_failures(&self, lws: &Lws) -> &[RecentFailure] {
+    pub fn observed_failures(&self, lws: &Lws) -> &[RecentFailure] {
         self.observed_failures
             .get(&lws.meta.uid)
             .map_or(&[], Vec::as_slice)
@@ -17,7 +17,7 @@ impl Cache {
 
     /// Remembers a group failure for `status.recentFailures`, and enqueues the LeaderWorkerSet if
     /// the failure is new.
-    pub(crate) fn record_failure(&mut self, lws: &Lws, failure: &RecentFailure) -> Triggers {
+    pub fn record_failure(&mut self, lws: &Lws, failure: &RecentFailure) -> Triggers {
         let mut triggers = Triggers::default();
         let known = self.observed_failures(lws);
         let merged = recent_failures::merge(known, std::slice::from_ref(failure));

@@ -3,10 +3,11 @@
 
 use std::sync::Arc;
 
+use lws_model::{Kind, Meta, ObjectKey, StatefulSet, VolumeClaim};
+
 use super::change::{Change, Delta, Object, deltas};
 use super::index::Edit;
 use super::{Cache, Triggers, controller_uid, replace, update_index};
-use crate::model::{Kind, Meta, ObjectKey, StatefulSet, VolumeClaim};
 
 impl Cache {
     /// Returns the PersistentVolumeClaims labeled with the name of a LeaderWorkerSet.

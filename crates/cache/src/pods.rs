@@ -6,13 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lws_api::names::{EXHAUSTED_FINALIZER, label};
+use lws_model::identity::parse_ordinal;
+use lws_model::membership::worker_ordinal_of;
+use lws_model::{ControllerRef, FOREGROUND_FINALIZER, ObjectKey, Pod, Uid, state};
 
 use super::Cache;
 use super::change::{Delta, Objects};
 use super::index::{Edit, Index, KeySet};
-use crate::model::identity::parse_ordinal;
-use crate::model::membership::worker_ordinal_of;
-use crate::model::{ControllerRef, FOREGROUND_FINALIZER, ObjectKey, Pod, Uid, state};
 
 /// How long a standby manager remembers a deleted pod. This must be longer than a leader election,
 /// so that the new active manager still handles the deletion.
@@ -86,7 +86,7 @@ pub(super) fn group_of(pod: &Pod) -> ObjectKey {
 }
 
 /// Returns a worker's `leader-name` annotation, or else its name without the ordinal.
-pub(crate) fn leader_name(pod: &Pod) -> Option<&str> {
+pub fn leader_name(pod: &Pod) -> Option<&str> {
     match state::leader_name(&pod.meta.annotations) {
         Some(name) if name.len() <= MAX_NAME_LENGTH => Some(name),
         Some(_) | None => Some(parse_ordinal(&pod.key().name)?.0),

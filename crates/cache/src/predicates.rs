@@ -4,11 +4,11 @@
 
 use lws_api::failure::FailureAction;
 use lws_api::names::{EXHAUSTED_FINALIZER, label};
+use lws_model::{GroupView, Kind, Phase, Pod, StatefulSet, state};
 
 use super::Cache;
 use super::change::Delta;
 use super::pods::group_of;
-use crate::model::{GroupView, Kind, Phase, Pod, StatefulSet, state};
 
 impl Cache {
     /// Returns whether a pod update needs no reconcile of its group: a worker was created,
@@ -70,7 +70,7 @@ impl Cache {
     }
 
     /// Returns whether the update can start or stop a deadline of the failure policy, or change the
-    /// readiness of a group with [ignored containers](crate::model::IgnoredContainers).
+    /// readiness of a group with [ignored containers](lws_model::IgnoredContainers).
     fn affects_failure_policy(&self, old: Option<&Pod>, new: &Pod) -> bool {
         let lws = new.meta.lws_key().and_then(|key| self.lws(&key));
         let Some(policy) = lws.and_then(|lws| lws.spec.failure_policy.as_ref()) else {

@@ -7,10 +7,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use lws_model::identity::parse_ordinal;
+use lws_model::{IgnoredContainers, Kind, Meta, ObjectKey, Pod, StatefulSet, Uid};
+
 use super::change::Delta;
 use super::{Cache, Triggers};
-use crate::model::identity::parse_ordinal;
-use crate::model::{IgnoredContainers, Kind, Meta, ObjectKey, Pod, StatefulSet, Uid};
 
 /// The UID, namespace and name of a StatefulSet. The UID alone is not enough, because a pod in
 /// another namespace could copy it into an owner reference.
@@ -37,7 +38,7 @@ impl Cache {
     }
 
     /// Returns whether the group of `leader` is ready, by the cached pods.
-    pub(crate) fn is_group_ready(&self, leader: &Pod) -> bool {
+    pub fn is_group_ready(&self, leader: &Pod) -> bool {
         let view = self.group_view(leader);
         view.is_ready_with(|sts| self.ready_workers_of(sts))
     }

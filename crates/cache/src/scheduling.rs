@@ -8,14 +8,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use jiff::Timestamp;
+use lws_model::{
+    Capabilities, Kind, Meta, ObjectKey, Pod, PodGroup, PriorityClass, Uid, VolcanoGroup, Workload,
+};
 
 use super::change::{Change, Delta, Object, Objects, deltas};
 use super::index::Index;
 use super::triggers::Triggers;
 use super::{Cache, controller_uid, replace, update_index};
-use crate::model::{
-    Capabilities, Kind, Meta, ObjectKey, Pod, PodGroup, PriorityClass, Uid, VolcanoGroup, Workload,
-};
 
 #[derive(Clone, Debug, PartialEq, Default)]
 pub(super) struct Gangs {

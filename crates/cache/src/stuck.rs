@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use lws_api::names::EXHAUSTED_FINALIZER;
+use lws_model::{Lws, Pod};
 
 use super::change::Delta;
 use super::{Cache, Triggers};
-use crate::model::{Lws, Pod};
 
 impl Cache {
     /// Returns the time from which a terminating pod counts as stuck, which may be in the future.
@@ -48,7 +48,7 @@ impl Cache {
     }
 
     /// Returns the terminating pods of `lws`, ordered by name.
-    pub(crate) fn terminating_pods(&self, lws: &Lws) -> Vec<Arc<Pod>> {
+    pub fn terminating_pods(&self, lws: &Lws) -> Vec<Arc<Pod>> {
         let pods = self.pods.terminating.lookup(lws.key(), &self.pods.objects);
         pods.filter(|pod| self.is_member(lws, pod))
             .cloned()

@@ -10,52 +10,57 @@ mod reads;
 mod scheduling;
 mod tombstones;
 mod triggers;
+mod watch;
 
 use std::fmt::Display;
 use std::sync::Arc;
 
 use lws_api::names::{annotation, ds_label, label};
+use lws_fixtures::{Builder, IntoCached, key};
+use lws_model::{Lws, ObjectKey, Pod, Revision, StatefulSet};
 use serde_json::json;
 
-use super::{Cache, Change, Object};
-use crate::model::{Lws, ObjectKey, Pod, Revision, StatefulSet};
-use crate::testing::{self, Builder, CacheExt, key};
+use self::watch::{CacheExt, applied, deleted, relisted};
+use super::{Cache, Change, Object, Triggers};
 
 fn leader(group: impl Display) -> Builder<Pod> {
-    testing::leader("x", &group).uid(&format!("leader{group}"))
+    lws_fixtures::leader("x", &group).uid(&format!("leader{group}"))
 }
 
 /// Starts worker 1 of a group.
 fn worker(group: impl Display) -> Builder<Pod> {
-    testing::worker("x", &group, 1)
+    lws_fixtures::worker("x", &group, 1)
         .uid(&format!("worker{group}"))
         .controller_uid(&format!("sts{group}"))
 }
 
 /// Starts a pod of any name that has the labels of a worker of group 0, but no owner.
 fn member(name: &str) -> Builder<Pod> {
-    testing::pod(name).of_lws("x").in_group(0).worker_index(1)
+    lws_fixtures::pod(name)
+        .of_lws("x")
+        .in_group(0)
+        .worker_index(1)
 }
 
 fn worker_sts(group: u32) -> Builder<StatefulSet> {
-    testing::worker_sts("x", group)
+    lws_fixtures::worker_sts("x", group)
         .uid(&format!("sts{group}"))
         .controller_uid(&format!("leader{group}"))
         .generation(1)
 }
 
 fn leader_sts() -> Builder<StatefulSet> {
-    testing::leader_sts("x").generation(1)
+    lws_fixtures::leader_sts("x").generation(1)
 }
 
 fn revision(name: &str) -> Builder<Revision> {
-    testing::controller_revision(name, 1).of_lws("x")
+    lws_fixtures::controller_revision(name, 1).of_lws("x")
 }
 
 /// Builds a cache with the leader and one worker of group 0, and their StatefulSets.
 fn one_group() -> Cache {
     let mut cache = Cache::default();
-    cache.put(testing::lws("x"));
+    cache.put(lws_fixtures::lws("x"));
     cache.relist([leader_sts(), worker_sts(0)]);
     cache.relist([leader(0), worker(0)]);
     cache

@@ -13,16 +13,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use lws_api::names::{DS_GROUP, GROUP, annotation, ds_label, label};
+use lws_model::state::RestartCounts;
+use lws_model::{
+    ControllerRef, Deployment, Ds, Lws, Meta, Node, ObjectKey, Pod, ReplicaSet, SchedulerProvider,
+    Service, StatefulSet, Workload, state,
+};
 
 use super::Cache;
 use super::change::{Delta, Object, in_namespace};
 use super::pods::{group_of, is_gated_leader};
 use super::predicates::is_routine_status_update;
-use crate::model::state::RestartCounts;
-use crate::model::{
-    ControllerRef, Deployment, Ds, Lws, Meta, Node, ObjectKey, Pod, ReplicaSet, SchedulerProvider,
-    Service, StatefulSet, Workload, state,
-};
 
 /// The work queue keys to enqueue because of a change in the cache, for each controller.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use lws_api::names::{ds_label, label};
+use lws_model::state::reclaims;
+use lws_model::{Lws, Pod};
 
 use super::change::Delta;
 use super::pods::group_of;
 use super::{Cache, Triggers};
-use crate::model::state::reclaims;
-use crate::model::{Lws, Pod};
 
 impl Cache {
     /// Returns the leaders of the groups of a LeaderWorkerSet that have an

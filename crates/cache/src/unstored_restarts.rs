@@ -6,13 +6,14 @@
 
 use std::sync::Arc;
 
+use lws_model::state::Restart;
+use lws_model::{Lws, ObjectKey, Uid};
+
 use super::Cache;
-use crate::model::state::Restart;
-use crate::model::{Lws, ObjectKey, Uid};
 
 impl Cache {
     /// Returns the groups of `lws` that have a restart to store, each with that restart.
-    pub(crate) fn unstored_restarts<'a>(
+    pub fn unstored_restarts<'a>(
         &'a self,
         lws: &'a Lws,
     ) -> impl Iterator<Item = (&'a ObjectKey, &'a Arc<Restart>)> {
@@ -23,7 +24,7 @@ impl Cache {
     }
 
     /// Replaces the restart that `group` has to store on the LeaderWorkerSet with the given UID.
-    pub(crate) fn set_unstored_restart(
+    pub fn set_unstored_restart(
         &mut self,
         group: &ObjectKey,
         restart: Option<(Uid, Arc<Restart>)>,

@@ -1,18 +1,18 @@
 //! Builds a value of the `overrides` annotation that contains the advised changes and passes
 //! admission without a warning.
 
+use lws_admission::set::lws::startup_probe_seconds;
+use lws_admission::set::mutate;
 use lws_api::leaderworkerset::LeaderWorkerTemplate;
 use lws_api::names::annotation::OVERRIDES;
 use lws_api::template::PodTemplate;
+use lws_model::Kind;
+use lws_model::json::raw;
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::object::annotation_of;
 use super::set::{STARTUP_SECONDS, Set, Subject, Unit};
-use lws_core::admission::set::lws::startup_probe_seconds;
-use lws_core::admission::set::mutate;
-use lws_core::model::Kind;
-use lws_core::model::json::raw;
 
 /// The recommended `overrides` annotation if the cluster has free capacity for one more group of
 /// each role.

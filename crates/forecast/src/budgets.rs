@@ -1,8 +1,8 @@
 //! Finds the pods whose eviction a PodDisruptionBudget of the user refuses.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
-use lws_core::model::PodSelector;
-use lws_core::model::json::{list_at, raw};
+use lws_model::PodSelector;
+use lws_model::json::{list_at, raw};
 use serde::Deserialize;
 use serde_json::Value;
 

@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::iter::zip;
 
 use lws_api::template::PodTemplate;
-use lws_core::model::NodeFilter;
+use lws_model::NodeFilter;
+use lws_model::json::raw;
+use lws_model::numbers::count;
 use serde_json::{Value, json};
 
 use super::cluster::{ClusterIndex, NodeUsage, TERMINATING};
@@ -15,8 +17,6 @@ use super::quota;
 use super::resources::{ResourceAmounts, requests_of};
 use super::set::Set;
 use super::verdict::{Capacity, MissingCapacity, UnknownReason};
-use lws_core::model::json::raw;
-use lws_core::model::numbers::count;
 
 /// Estimates the free capacity for the groups that a rollout, a drain or a lost node would add to a
 /// set. The estimates do not depend on the set's policies. Only the capacity that `drain` reserves

@@ -5,15 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use lws_api::names::{ds_label, label};
+use lws_model::json::{list_at, raw, str_at};
+use lws_model::wire::WireNode;
+use lws_model::{Node, PodSelector, Service};
 use serde::Deserialize;
 use serde_json::Value;
 
 use super::object::{is_terminating, label_of, name_of, namespace_of, node_of};
 use super::resources::{HOST_PORT, ONE, ResourceAmounts, amounts, devices_of, requests_of};
 use super::set::{Manager, Subject};
-use lws_core::model::json::{list_at, raw, str_at};
-use lws_core::model::wire::WireNode;
-use lws_core::model::{Node, PodSelector, Service};
 
 /// The JSON pointer to the required anti-affinity terms of a pod.
 pub(crate) const ANTI_AFFINITY: &str =

@@ -5,9 +5,9 @@ use std::iter::repeat_n;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use lws_api::names::{REPLACEMENT_GATE, annotation, label};
-use lws_core::model::Meta;
-use lws_core::model::json::{list_at, str_at};
-use lws_core::model::state::replacements::{self, Replacement};
+use lws_model::Meta;
+use lws_model::json::{list_at, str_at};
+use lws_model::state::replacements::{self, Replacement};
 use serde::Deserialize;
 use serde_json::Value;
 

@@ -32,6 +32,7 @@ mod quota;
 mod remedy;
 mod requests;
 mod resources;
+pub mod restart;
 mod set;
 mod verdict;
 

@@ -6,19 +6,19 @@
 
 use jiff::Timestamp;
 use json_patch::Patch;
+use lws_admission::set::overrides;
 use lws_api::disaggregatedset::DisaggregatedSetSpec;
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::annotation::OVERRIDES;
+use lws_disaggregatedset::targets::ScalingUnit;
+use lws_leaderworkerset::limits::RolloutLimits;
+use lws_model::Kind;
+use lws_model::json::{list_at, raw, str_at};
+use lws_status::message::{advised_max_unavailable, advises_rollout_in_place};
+use lws_status::progress::DEADLINE_EXCEEDED;
 use serde_json::{Value, json};
 
 use super::annotation::to_yaml;
-use lws_core::admission::set::overrides;
-use lws_core::controllers::disaggregatedset::targets::ScalingUnit;
-use lws_core::controllers::leaderworkerset::limits::RolloutLimits;
-use lws_core::model::Kind;
-use lws_core::model::json::{list_at, raw, str_at};
-use lws_core::status::message::{advised_max_unavailable, advises_rollout_in_place};
-use lws_core::status::progress::DEADLINE_EXCEEDED;
 
 const MAX_SURGE: &str = "/rolloutStrategy/rollingUpdateConfiguration/maxSurge";
 const MAX_UNAVAILABLE: &str = "/rolloutStrategy/rollingUpdateConfiguration/maxUnavailable";

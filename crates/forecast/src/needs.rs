@@ -6,6 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{annotation, label};
 use lws_api::template::PodTemplate;
+use lws_model::json::{CONTAINER_LISTS, list_at, list_at_mut, raw, str_at};
+use lws_model::{MAX_CONSTRAINT_BYTES, NodeFilter};
+use lws_resources::affinity::leader_topology;
 use serde_json::{Value, json};
 
 use super::cluster::{ANTI_AFFINITY, ClusterIndex, NodeUsage, TERMINATING};
@@ -13,9 +16,6 @@ use super::object::{annotation_of, label_of, namespace_of, node_of};
 use super::resources::{ResourceAmounts, devices_of, requests_of};
 use super::set::{Set, Unit};
 use super::verdict::{MissingCapacity, UnknownReason};
-use lws_core::model::json::{CONTAINER_LISTS, list_at, list_at_mut, raw, str_at};
-use lws_core::model::{MAX_CONSTRAINT_BYTES, NodeFilter};
-use lws_core::resources::affinity::leader_topology;
 
 const AFFINITY: &str = "/spec/affinity/podAffinity/requiredDuringSchedulingIgnoredDuringExecution";
 

@@ -2,6 +2,7 @@
 
 use lws_api::extensions::added_fields;
 use lws_api::leaderworkerset::PodTerminationPolicy;
+use lws_model::json::{list_at, raw};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -11,7 +12,6 @@ use super::outcome::{PredictedOutcome, PredictedOutcomes};
 use super::remedy::{Remedy, is_ordinal_under_karpenter};
 use super::requests;
 use super::set::{Set, Unit};
-use lws_core::model::json::{list_at, raw};
 
 /// A fact that the user needs in order to interpret the outcomes or the advice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]

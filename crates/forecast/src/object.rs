@@ -1,6 +1,6 @@
 //! Reads the metadata of an object in JSON, and the node of a pod.
 
-use lws_core::model::json::{raw, str_at};
+use lws_model::json::{raw, str_at};
 use serde_json::Value;
 
 pub(crate) fn name_of(object: &Value) -> &str {

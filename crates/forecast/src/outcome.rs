@@ -3,14 +3,18 @@
 
 mod affected;
 
-use self::affected::{AffectedUnit, Exposure};
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::zip;
 
 use lws_api::leaderworkerset::{GroupIdentity, GroupReplacementPolicy};
+use lws_disaggregatedset::planner::{Outage, ReplicaCounts, RoleState, SliceRollout};
+use lws_leaderworkerset::limits::RolloutLimits;
+use lws_model::Kind;
+use lws_model::numbers::count;
 use serde::Serialize;
 use serde_json::Value;
 
+use self::affected::{AffectedUnit, Exposure};
 use super::budgets::Budgets;
 use super::capacity::{Capacities, CapacityWithoutNodes, Reserved};
 use super::cluster::ClusterIndex;
@@ -18,12 +22,6 @@ use super::competitors;
 use super::object::node_of;
 use super::requests::planned_stop_seconds;
 use super::set::{Group, Manager, Set, Unit};
-use lws_core::controllers::disaggregatedset::planner::{
-    Outage, ReplicaCounts, RoleState, SliceRollout,
-};
-use lws_core::controllers::leaderworkerset::limits::RolloutLimits;
-use lws_core::model::Kind;
-use lws_core::model::numbers::count;
 
 /// The predicted effect of a drain, a rollout, a crash or a lost node. The variants are ordered
 /// from best to worst. All outage durations are estimates.

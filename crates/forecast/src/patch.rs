@@ -7,13 +7,13 @@
 use std::iter::once;
 
 use lws_api::names::annotation::OVERRIDES;
+use lws_model::json::{list_at, raw, str_at};
 use serde_json::{Map, Value, json};
 
 use super::object::{annotation_of, name_of};
 use super::remedy::Remedy;
 use super::requests::add;
 use super::set::Manager;
-use lws_core::model::json::{list_at, raw, str_at};
 
 /// Where a patch puts the advised policies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,5 +1,6 @@
 //! Checks whether the ResourceQuotas of a namespace allow more groups to be created.
 
+use lws_model::json::raw;
 use serde_json::Value;
 
 use super::cluster::Cluster;
@@ -7,7 +8,6 @@ use super::needs::GroupNeeds;
 use super::object::{name_of, namespace_of};
 use super::resources::{ONE, ResourceAmounts, amounts};
 use super::verdict::{Capacity, MissingCapacity, UnknownReason};
-use lws_core::model::json::raw;
 
 /// The ResourceQuota entries that count objects which a new group needs only in some
 /// configurations. If one of them is nearly used up, the capacity estimate is `Unknown`.

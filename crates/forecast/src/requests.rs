@@ -5,12 +5,12 @@
 //! hook, its requests can finish before the model server gets SIGTERM.
 
 use lws_api::leaderworkerset::PodTerminationPolicy;
+use lws_model::json::{list_at, raw};
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::resources::devices_of;
 use super::set::{Set, Unit};
-use lws_core::model::json::{list_at, raw};
 
 /// The seconds for which the recommended `preStop` hook sleeps, to let the longest request finish.
 pub const SLEEP_SECONDS: i64 = 60;

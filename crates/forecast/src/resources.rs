@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 
 use lws_api::template::PodTemplate;
+use lws_model::Quantity;
+use lws_model::json::{CONTAINER_LISTS, list_at, raw};
+use lws_resources::requests::Requests;
 use serde_json::{Value, json};
-
-use lws_core::model::Quantity;
-use lws_core::model::json::{CONTAINER_LISTS, list_at, raw};
-use lws_core::resources::requests::Requests;
 
 /// The prefix of the resources that stand for host ports. A node has one of each.
 pub(crate) const HOST_PORT: &str = "hostPort:";

@@ -7,17 +7,17 @@ mod unit;
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::zip;
 
+use lws_admission::set::lws::KUEUE_QUEUE;
+use lws_admission::set::overrides;
 use lws_api::disaggregatedset::{DisaggregatedSet, PlacementType};
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::{annotation, ds_label, label};
 use lws_api::record::{RolloutPhase, StatusRecord};
-use lws_core::admission::set::lws::KUEUE_QUEUE;
-use lws_core::admission::set::overrides;
-use lws_core::controllers::disaggregatedset::slice::SlicePacing;
-use lws_core::controllers::disaggregatedset::targets::{self, ScalingUnit};
-use lws_core::model::json::{list_at, raw};
-use lws_core::model::numbers::{count, unsigned};
-use lws_core::model::{Ds, Kind, Lws, Service, state};
+use lws_disaggregatedset::slice::SlicePacing;
+use lws_disaggregatedset::targets::{self, ScalingUnit};
+use lws_model::json::{list_at, raw};
+use lws_model::numbers::{count, unsigned};
+use lws_model::{Ds, Kind, Lws, Service, state};
 use serde::Serialize;
 use serde_json::Value;
 

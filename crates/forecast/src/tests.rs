@@ -1,4 +1,5 @@
 use lws_api::names::{annotation, ds_label, label};
+use lws_model::Kind;
 use serde_json::{Value, json};
 
 use super::PredictedOutcome::{
@@ -9,7 +10,6 @@ use super::{
     Cluster, Forecast, OVERRIDES_WITH_CAPACITY, OVERRIDES_WITHOUT_CAPACITY, PredictedOutcome,
     Remedy, Subject, forecast,
 };
-use lws_core::model::Kind;
 
 mod annotations;
 mod drains;

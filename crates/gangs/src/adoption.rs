@@ -5,16 +5,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use lws_api::names::label;
+use lws_model::{CompactMap, Kind, Lws, Meta, Pod, PodGroup, Workload, state};
+use lws_plan::Step;
+use lws_plan::ownership::{
+    adopt, adopt_or_delete, controller_reference, delete_orphan, is_named_after,
+};
 
 use super::native::names::split_random_suffix;
 use super::native::workload;
 use super::snapshot::GangSnapshot;
 use super::volcano::names as volcano;
-use crate::model::{CompactMap, Kind, Lws, Meta, Pod, PodGroup, Workload, state};
-use crate::plan::Step;
-use crate::plan::ownership::{
-    adopt, adopt_or_delete, controller_reference, delete_orphan, is_named_after,
-};
 
 /// Leader pods by group index.
 type LeadersByIndex<'a> = BTreeMap<&'a str, &'a Pod>;
@@ -22,7 +22,7 @@ type LeadersByIndex<'a> = BTreeMap<&'a str, &'a Pod>;
 impl GangSnapshot {
     /// Returns the steps that adopt or delete orphaned PodGroups, and delete duplicate Workloads.
     /// If the LeaderWorkerSet has no Workload, `native::plan` adopts the orphaned Workload instead.
-    pub(crate) fn resolve_orphans(&self, lws: &Lws, leaders: &LeadersByIndex<'_>) -> Vec<Step> {
+    pub fn resolve_orphans(&self, lws: &Lws, leaders: &LeadersByIndex<'_>) -> Vec<Step> {
         let mut steps = Vec::new();
         for group in &self.orphaned_volcano_groups {
             steps.extend(volcano_group(lws, leaders, &group.meta));

@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use lws_api::names::label;
+use lws_model::{Kind, Meta};
+use lws_plan::{Intent, OnError, Reason, Step};
 
 use super::interface::{LwsGangPlan, LwsInput};
-use crate::model::{Kind, Meta};
-use crate::plan::{Intent, OnError, Reason, Step};
 
 const GRACE_PERIOD: Duration = Duration::from_secs(30);
 

@@ -2,19 +2,19 @@
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use lws_model::{Lws, Uid};
+use lws_plan::events::{Action, Event};
+use lws_plan::outcome::Outcome;
+use lws_plan::{Purpose, Step};
+use lws_status::conditions::{ConditionDetail, find, put};
 
 use super::error::{SchedulingError, SchedulingReason};
-use crate::model::{Lws, Uid};
-use crate::plan::events::{Action, Event};
-use crate::plan::outcome::Outcome;
-use crate::plan::{Purpose, Step};
-use crate::status::conditions::{ConditionDetail, find, put};
 
 const CONDITION_TYPE: &str = "WorkloadSchedulingCreated";
 
 /// The planning results that determine the condition once the plan has been executed.
 #[derive(Clone, Debug, PartialEq, Default)]
-pub(crate) struct SchedulingStatus {
+pub struct SchedulingStatus {
     /// An error found during planning.
     pub error: Option<SchedulingError>,
     /// Whether a later reconcile still has to create some Workload or PodGroup.
@@ -26,7 +26,7 @@ pub(crate) struct SchedulingStatus {
 /// The result of writing the Workload and PodGroups, which must exist before the leader StatefulSet
 /// or Deployment is written.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Prerequisites {
+pub enum Prerequisites {
     /// No Workload or PodGroup write failed, or was skipped because of a failure.
     Written,
     /// A Workload or PodGroup write was the first step to fail.

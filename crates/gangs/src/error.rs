@@ -1,6 +1,6 @@
 //! Errors that prevent gang scheduling.
 
-use crate::plan::batch::truncate_messages;
+use lws_plan::batch::truncate_messages;
 
 /// The reasons of the condition `WorkloadSchedulingCreated` when it is False.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
@@ -46,7 +46,8 @@ pub struct SchedulingError {
 }
 
 impl SchedulingError {
-    pub(crate) fn new(reason: SchedulingReason, message: impl Into<String>) -> Self {
+    /// Creates an error with the reason and the message of the condition.
+    pub fn new(reason: SchedulingReason, message: impl Into<String>) -> Self {
         Self {
             reason,
             message: message.into(),
@@ -71,7 +72,7 @@ impl SchedulingError {
         )
     }
 
-    /// Reports that more than one [`Level`](crate::model::Level) is set, which is only possible if
+    /// Reports that more than one [`Level`](lws_model::Level) is set, which is only possible if
     /// the webhook was bypassed.
     pub(crate) fn ambiguous_level() -> Self {
         Self::new(

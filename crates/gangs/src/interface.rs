@@ -6,26 +6,31 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
+use lws_model::{CompactMap, Lws, Pod, PodGroupRef, StatefulSet};
+use lws_plan::events::{Action, Event};
+use lws_plan::{OnError, Plan, PlanError, Purpose, Step};
 
 use super::condition::SchedulingStatus;
 use super::error::{SchedulingError, SchedulingReason};
 use super::snapshot::GangSnapshot;
-use crate::model::{CompactMap, Lws, Pod, PodGroupRef, StatefulSet};
-use crate::plan::events::{Action, Event};
-use crate::plan::{OnError, Plan, PlanError, Purpose, Step};
 
 /// A provider's input for a LeaderWorkerSet whose leader StatefulSet or Deployment is about to be
 /// written.
-pub(crate) struct LwsInput<'a> {
+pub struct LwsInput<'a> {
+    /// The set to plan for.
     pub lws: &'a Lws,
+    /// The scheduler's objects for the set.
     pub gangs: &'a GangSnapshot,
+    /// The leader pods of the set.
     pub leaders: &'a [Arc<Pod>],
+    /// The leader StatefulSet, with Ordinal identity.
     pub leader_sts: Option<&'a StatefulSet>,
     /// The StatefulSets that are labeled with the LeaderWorkerSet's name, by name.
     pub stateful_sets: &'a BTreeMap<Arc<str>, Arc<StatefulSet>>,
     /// The annotations of the existing leader pod template, or of a leader restored from a backup.
     /// They name the Workload in use.
     pub leader_annotations: Option<&'a CompactMap>,
+    /// The time of the reconcile.
     pub now: Timestamp,
 }
 
@@ -44,7 +49,7 @@ impl LwsInput<'_> {
 
 /// Whether the leader StatefulSet or Deployment may be written.
 #[derive(Default)]
-pub(crate) enum GangReadiness {
+pub enum GangReadiness {
     /// The leader StatefulSet or Deployment may be written, with these PodGroup annotations in its
     /// pod template.
     Ready(Option<PodGroupRef>),
@@ -56,10 +61,12 @@ pub(crate) enum GangReadiness {
 
 /// A provider's result for a LeaderWorkerSet.
 #[derive(Default)]
-pub(crate) struct LwsGangPlan {
+pub struct LwsGangPlan {
+    /// The writes.
     pub plan: Plan,
     /// Whether `plan` may run only after confirming that the cached LeaderWorkerSet is up to date.
     pub needs_current_spec: bool,
+    /// Whether pods may be created.
     pub readiness: GangReadiness,
     /// The input for the `WorkloadSchedulingCreated` condition.
     pub status: SchedulingStatus,
@@ -81,9 +88,12 @@ impl LwsGangPlan {
 }
 
 /// A provider's input for a group whose leader exists.
-pub(crate) struct GroupInput<'a> {
+pub struct GroupInput<'a> {
+    /// The set of the group.
     pub lws: &'a Lws,
+    /// The scheduler's objects for the set.
     pub gangs: &'a GangSnapshot,
+    /// The leader pod of the group.
     pub leader: &'a Pod,
     /// The spec at the leader's revision.
     pub spec: &'a LeaderWorkerSetSpec,
@@ -99,7 +109,7 @@ impl GroupInput<'_> {
 
 /// A provider's result for a group.
 #[derive(Default)]
-pub(crate) struct GroupGangPlan {
+pub struct GroupGangPlan {
     /// The writes, which apply even if the group is blocked.
     pub steps: Vec<Step>,
     /// A best-effort write, whose failure does not block the group.

@@ -2,7 +2,7 @@
 //!
 //! There are two providers: `native` (`scheduling.k8s.io`) and `volcano`. A controller describes a
 //! LeaderWorkerSet or a group to the configured one, which returns the required writes and whether
-//! pods may be created.
+//! pods may be created. When a gang starts, or is recreated, is up to the controller.
 //!
 //! Start at `provider`, which dispatches, and `interface`, which has the inputs and results. Then
 //! read `native::plan` or `volcano::plan`. `snapshot` reads the cache, `adoption` and `cleanup`
@@ -13,16 +13,16 @@
 //! Schedulers are variants of an enum, not plugins. For an example, run `git grep -il volcano`. The
 //! compiler does not find the comparisons with `Some(SchedulerProvider::` and `"volcano"`.
 //!
-//! 1. Add a `SchedulerProvider` in `model/capabilities.rs`. Add its name to the manager's
+//! 1. Add a `SchedulerProvider` in `model/src/capabilities.rs`. Add its name to the manager's
 //!    `config/validate.rs`, and to `discovery.rs`, which checks that the cluster serves its API.
-//! 2. Add a `Kind`, a reduced type in `model/gang`, and a watch in the manager's `watches.rs`.
-//!    Store the objects in `cache/scheduling.rs`, and list the labels and annotations that you read
-//!    in `model/meta/cached_keys.rs`.
+//! 2. Add a `Kind`, a reduced type in `model/src/gang`, and a watch in the manager's `watches.rs`.
+//!    Store the objects in `cache/src/scheduling.rs`, and list the labels and annotations that you
+//!    read in `model/src/meta/cached_keys.rs`.
 //! 3. Plan its objects in a new module here, and extend `provider`, `snapshot` and `adoption`.
-//! 4. Make pods join their gang in `admission/pod/gang.rs`. Reject the settings that the scheduler
-//!    lacks in `admission/set/lws/scheduling.rs`.
-//! 5. Say in `model/group/placement.rs` when a group waits in a queue, because rollouts and
-//!    `capacityPolicy` depend on that. Only `model/pod/scheduler_report.rs` parses messages.
+//! 4. Make pods join their gang in `admission/src/pod/gang.rs`. Reject the settings that the
+//!    scheduler lacks in `admission/src/set/lws/scheduling.rs`.
+//! 5. Say in `model/src/group/placement.rs` when a group waits in a queue, because rollouts and
+//!    `capacityPolicy` depend on that. Only `model/src/pod/scheduler_report.rs` parses messages.
 //! 6. Grant the permissions in a new directory of `config/components`, and list that directory in
 //!    `xtask/src/manifests/chart_rules.rs`. In the chart, extend `templates/rbac.yaml` and
 //!    `values.schema.json`.
@@ -31,25 +31,25 @@
 //! 8. Test against the real scheduler in `e2e/tests/integrations`, and update
 //!    `docs/tasks/gangs.md`.
 
+#![deny(missing_docs)]
+
 mod adoption;
 mod cleanup;
-pub(crate) mod condition;
+pub mod condition;
 mod error;
 mod interface;
 pub mod native;
 mod provider;
 mod snapshot;
-pub(crate) mod volcano;
+pub mod volcano;
 
 pub use self::error::{SchedulingError, SchedulingReason};
-pub(crate) use self::interface::{GangReadiness, GroupInput, LwsGangPlan, LwsInput};
-#[cfg(test)]
-pub(crate) use self::native::names::workload_name;
-pub(crate) use self::native::names::{
+pub use self::interface::{GangReadiness, GroupInput, LwsGangPlan, LwsInput};
+pub use self::native::names::workload_name;
+pub use self::native::names::{
     PodGroupScope, RANDOM_SUFFIX_LENGTH, pod_group_name, split_random_suffix,
 };
 pub use self::native::parent::Parent;
-#[cfg(test)]
-pub(crate) use self::native::resources::DesiredPodGroup;
+pub use self::native::resources::DesiredPodGroup;
 pub use self::native::templates::DesiredTemplate;
 pub use self::snapshot::GangSnapshot;

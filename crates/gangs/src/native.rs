@@ -11,7 +11,7 @@ pub(super) mod parent;
 pub(super) mod plan;
 mod pod_groups;
 pub mod resources;
-pub(crate) mod templates;
+pub mod templates;
 #[cfg(test)]
 mod tests;
 pub(super) mod workload;

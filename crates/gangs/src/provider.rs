@@ -1,17 +1,17 @@
 //! Dispatches to the configured gang scheduling provider.
 
 use lws_api::scheduling::Scheduling;
+use lws_model::{Lws, Pod, PodGroupRef, SchedulerProvider, StatefulSet};
 
 use super::error::SchedulingError;
 use super::interface::{GroupGangPlan, GroupInput, LwsGangPlan, LwsInput};
 use super::native::plan as native;
 use super::snapshot::GangSnapshot;
 use super::volcano::plan as volcano;
-use crate::model::{Lws, Pod, PodGroupRef, SchedulerProvider, StatefulSet};
 
 /// A gang scheduling implementation.
 #[derive(Clone, Copy)]
-pub(crate) enum Provider {
+pub enum Provider {
     /// No provider is configured, so `spec.scheduling` is an error.
     Disabled,
     /// Workloads and PodGroups of `scheduling.k8s.io`. Applies only with `spec.scheduling`.
@@ -77,7 +77,8 @@ impl Provider {
 }
 
 impl GangSnapshot {
-    pub(crate) fn provider(&self) -> Provider {
+    /// Returns the provider that the manager is configured with.
+    pub fn provider(&self) -> Provider {
         match self.capabilities.scheduler_provider {
             None => Provider::Disabled,
             Some(SchedulerProvider::Kubernetes) => Provider::Native,
@@ -87,7 +88,7 @@ impl GangSnapshot {
 
     /// Returns whether the PodGroups of a leader are usable, so that its scheduling gate can be
     /// removed.
-    pub(crate) fn has_pod_groups(&self, leader: &Pod, lws: &Lws) -> bool {
+    pub fn has_pod_groups(&self, leader: &Pod, lws: &Lws) -> bool {
         match (self.provider(), &lws.spec.scheduling) {
             (Provider::Disabled | Provider::Native, None) => true,
             (Provider::Disabled, Some(_)) => false,

@@ -4,15 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use jiff::Timestamp;
+use lws_cache::{Cache, PodGroups, PriorityClasses};
+use lws_model::{
+    Capabilities, Ds, Kind, Lws, Meta, Pod, PodGroup, SchedulerProvider, VolcanoGroup, Workload,
+};
 
 use super::error::SchedulingError;
 use super::native::names::{PodGroupScope, worker_annotation};
 use super::native::parent::{self, Parent, WorkloadSource};
 use super::volcano::names as volcano;
-use crate::cache::{Cache, PodGroups, PriorityClasses};
-use crate::model::{
-    Capabilities, Ds, Kind, Lws, Meta, Pod, PodGroup, SchedulerProvider, VolcanoGroup, Workload,
-};
 
 /// The gang scheduling objects of a LeaderWorkerSet, or of one of its groups.
 #[derive(Clone, Debug, PartialEq, Default)]
@@ -40,7 +40,7 @@ pub struct GangSnapshot {
 
 impl GangSnapshot {
     /// Collects the objects that are labeled with the name of `lws` or that its leaders reference.
-    pub(crate) fn observe(lws: &Lws, cache: &Cache) -> Self {
+    pub fn observe(lws: &Lws, cache: &Cache) -> Self {
         let key = lws.key();
         let mut gangs = Self::new(lws, cache);
         if gangs.uses_volcano() {
@@ -78,7 +78,7 @@ impl GangSnapshot {
     }
 
     /// Collects only the Workload and the PodGroups that the group of `leader` needs.
-    pub(crate) fn observe_group(lws: &Lws, leader: &Pod, cache: &Cache) -> Self {
+    pub fn observe_group(lws: &Lws, leader: &Pod, cache: &Cache) -> Self {
         let mut gangs = Self::new(lws, cache);
         if gangs.uses_volcano() {
             let key = leader.key().sibling(&volcano::name_for(leader));

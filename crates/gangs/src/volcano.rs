@@ -7,11 +7,11 @@
 //! made the LeaderWorkerSet the owner if it had `spec.scheduling`. Such a PodGroup is used as it is,
 //! and deleted once no pod refers to it.
 
-pub(crate) mod annotations;
+pub mod annotations;
 pub(super) mod names;
 pub(super) mod plan;
 mod pod_groups;
 mod priority;
 mod resources;
 
-pub(crate) use self::names::name;
+pub use self::names::name;

@@ -2,9 +2,8 @@
 
 use anyhow::Result;
 use clap::ValueEnum;
-use lws_core::admission;
-use lws_core::admission::set::MutatedSet;
-use lws_core::model::{Capabilities, DomainSupport, ErrorList, SchedulerProvider, ServedKinds};
+use lws_admission::set::MutatedSet;
+use lws_model::{Capabilities, DomainSupport, ErrorList, SchedulerProvider, ServedKinds};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -89,14 +88,14 @@ pub fn validate(
         Err(errors) => return Ok(result(Some(errors.to_string()), Vec::new())),
     };
     let object = schema::defaulted(manifest.kind, &mutated.object)?;
-    let errors = admission::set::validate(
+    let errors = lws_admission::set::validate(
         manifest.kind.into(),
         &object,
         old,
         FIELD_MANAGER,
         &capabilities,
     );
-    let metadata = admission::set::lws::validate_metadata(&object);
+    let metadata = lws_admission::set::lws::validate_metadata(&object);
     let denial = if let Some(message) = schema::structural_errors(manifest.kind, &object)? {
         Some(message)
     } else if !errors.is_empty() {
@@ -139,7 +138,7 @@ fn mutate(manifest: &Manifest, old: Option<&Value>) -> Result<MutatedSet, ErrorL
             .entry("namespace")
             .or_insert_with(|| "default".into());
     }
-    admission::set::mutate(manifest.kind.into(), &object, old, FIELD_MANAGER)
+    lws_admission::set::mutate(manifest.kind.into(), &object, old, FIELD_MANAGER)
 }
 
 /// Formats a result as human-readable text.

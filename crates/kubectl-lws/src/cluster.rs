@@ -13,7 +13,7 @@ use kube::{Client, Config, Resource};
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::{ds_label, label};
-use lws_core::model::decode::Lenient;
+use lws_model::decode::Lenient;
 use serde::de::DeserializeOwned;
 use tokio::process::Command;
 
@@ -159,7 +159,7 @@ pub enum Kind {
     DisaggregatedSet,
 }
 
-impl From<Kind> for lws_core::model::Kind {
+impl From<Kind> for lws_model::Kind {
     fn from(kind: Kind) -> Self {
         match kind {
             Kind::LeaderWorkerSet => Self::LeaderWorkerSet,

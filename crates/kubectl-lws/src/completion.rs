@@ -18,7 +18,7 @@ use kube::config::Kubeconfig;
 use kube::{Resource, ResourceExt};
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::LeaderWorkerSet;
-use lws_core::model::decode::Lenient;
+use lws_model::decode::Lenient;
 use serde::de::DeserializeOwned;
 
 use crate::cluster::{Cluster, Connection, Kind};

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use anyhow::Result;
 use kube::api::{Api, ApiResource, DynamicObject, GroupVersionKind};
-use lws_core::model::Lws;
-use lws_core::plan::dropped_fields::with_free_name;
-use lws_core::status::template_check;
+use lws_model::Lws;
+use lws_plan::dropped_fields::with_free_name;
+use lws_status::template_check;
 use serde_json::Value;
 
 use crate::cluster::{Cluster, DRY_RUN};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use lws_core::model::GoDuration;
+use lws_model::GoDuration;
 
 /// Parses a non-negative duration in Go's format. As in kubectl, every value except 0 needs a unit.
 pub fn parse(text: &str) -> Result<Duration, String> {

@@ -1,8 +1,8 @@
 //! The `kubectl lws` plugin.
 //!
 //! Each command fetches objects and passes them to pure functions, which are tested without a
-//! cluster. Validation and rollout planning come from `lws-core`, so the plugin and the controller
-//! agree. A command imports shared modules, and never another command.
+//! cluster. Validation and rollout planning come from the manager's crates, so the plugin and the
+//! controller agree. A command imports shared modules, and never another command.
 
 mod admission;
 mod cli;

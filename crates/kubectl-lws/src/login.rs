@@ -5,7 +5,7 @@ use std::process::Stdio;
 use anyhow::{Context, Result, ensure};
 use kube::client::{ClientBuilder, ConfigExt};
 use kube::{Client, Config};
-use lws_core::runtime::with_address;
+use lws_runtime::with_address;
 use tokio::process::Command;
 use tower::util::MapErrLayer;
 use tower::{BoxError, Layer, service_fn};

@@ -10,9 +10,9 @@ use kube::api::{Api, ListParams, ObjectMeta};
 use kube::{Resource, ResourceExt};
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::label;
-use lws_core::model::decode::Lenient;
-use lws_core::model::membership::retain_members;
-use lws_core::model::{Meta, state};
+use lws_model::decode::Lenient;
+use lws_model::membership::retain_members;
+use lws_model::{Meta, state};
 use serde::de::DeserializeOwned;
 
 use crate::output::{self, SHORT_KEY_LEN};
@@ -111,8 +111,8 @@ pub fn last_observed(event: &Event) -> Option<Timestamp> {
 }
 
 /// Converts a pod to the form in which the manager caches it.
-pub fn as_cached(pod: &Pod) -> Option<lws_core::model::Pod> {
-    let decoded: lws_core::model::wire::WirePod =
+pub fn as_cached(pod: &Pod) -> Option<lws_model::Pod> {
+    let decoded: lws_model::wire::WirePod =
         serde_json::from_str(&serde_json::to_string(pod).ok()?).ok()?;
     Some(decoded.into())
 }

@@ -7,7 +7,7 @@ use anstream::{AutoStream, ColorChoice};
 use anstyle::AnsiColor;
 use anyhow::Result;
 use clap::ValueEnum;
-use lws_core::runtime::error_chain;
+use lws_runtime::error_chain;
 use serde::Serialize;
 use textwrap::WordSplitter;
 

@@ -8,8 +8,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::Patch;
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSet};
-use lws_core::model::{Meta, state};
-use lws_core::status::message::CANARY_STOP;
+use lws_model::{Meta, state};
+use lws_status::message::CANARY_STOP;
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, Kind};

@@ -11,8 +11,8 @@ pub mod render;
 use std::slice::from_ref;
 
 use futures::future::try_join_all;
-use lws_core::model::json::str_at;
 use lws_forecast::{self as forecast, Forecast, Manager, NoForecast, Subject};
+use lws_model::json::str_at;
 use serde::Serialize;
 use serde_json::Value;
 

@@ -18,7 +18,7 @@ use std::process::ExitCode;
 use std::slice::from_ref;
 
 use anyhow::Result;
-use lws_core::restart;
+use lws_forecast::restart;
 use serde_json::json;
 
 use self::fetch::DryRun;

@@ -9,7 +9,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::api::Patch;
 use lws_api::names::label;
-use lws_core::model::{Meta, state};
+use lws_model::{Meta, state};
 use serde_json::{Value, json};
 
 use crate::cluster::Connection;

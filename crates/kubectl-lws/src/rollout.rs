@@ -14,14 +14,14 @@ use kube::ResourceExt;
 use kube::api::{Api, DynamicObject, Patch};
 use kube::runtime::watcher;
 use kube::runtime::watcher::watch_object;
+use lws_admission::set::restart_time;
 use lws_api::disaggregatedset::{DisaggregatedSet, ReplicaStatus};
 use lws_api::leaderworkerset::{
     GroupIdentity, LeaderWorkerSet, LeaderWorkerSetSpec, LeaderWorkerSetStatus,
 };
 use lws_api::names::annotation::RESTARTED_AT;
-use lws_core::admission::set::restart_time;
-use lws_core::model::decode::Lenient;
-use lws_core::status::conditions::{
+use lws_model::decode::Lenient;
+use lws_status::conditions::{
     AVAILABLE, PODS_FAILING, PODS_WAITING, RECONCILING, REPLICA_FAILURE, STALLED,
     WAITING_FOR_SURGE_EVICTION, find, find_true,
 };

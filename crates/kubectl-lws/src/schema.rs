@@ -7,9 +7,9 @@ use std::sync::LazyLock;
 
 use anyhow::{Context, Result};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use lws_admission::set::schema::{Violations, field_schema, non_null_fields};
 use lws_api::crd::{self, PublishedCrd};
-use lws_core::admission::set::schema::{Violations, field_schema, non_null_fields};
-use lws_core::model::ErrorList;
+use lws_model::ErrorList;
 use serde::Deserialize;
 use serde_json::{Value, json};
 

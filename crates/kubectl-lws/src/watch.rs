@@ -11,7 +11,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::Resource;
 use kube::api::{Api, PartialObjectMeta};
 use kube::runtime::watcher;
-use lws_core::runtime::{api_status, error_chain};
+use lws_runtime::{api_status, error_chain};
 use serde::de::DeserializeOwned;
 use tokio::time::{sleep, timeout};
 

@@ -164,12 +164,13 @@ impl Ds {
     }
 }
 
-pub(crate) fn role_annotations(role: &Role) -> BTreeMap<String, String> {
+/// Returns the annotations that a role passes to its LeaderWorkerSets.
+pub fn role_annotations(role: &Role) -> BTreeMap<String, String> {
     role.unpack_metadata().annotations.unwrap_or_default()
 }
 
 /// Sets or removes the annotation that says whether a role joins the ComputeDomain of its slice.
-pub(crate) fn set_slice_domain(role: &mut Role, value: Option<&str>) {
+pub fn set_slice_domain(role: &mut Role, value: Option<&str>) {
     let mut metadata = role.unpack_metadata();
     let mut annotations = metadata.annotations.take().unwrap_or_default();
     set_entry(&mut annotations, ds_annotation::AUTO_COMPUTE_DOMAIN, value);
@@ -202,8 +203,9 @@ fn set_entry(map: &mut BTreeMap<String, String>, key: &str, value: Option<&str>)
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
-    use crate::testing::{compute_domain, disaggregated_set};
 
     #[test]
     fn long_names_stay_valid_and_distinct() {
@@ -230,7 +232,8 @@ mod tests {
 
     #[test]
     fn domain_belongs_to_its_owner_and_to_a_set_that_has_adopted_its_name() {
-        let name = ComputeDomain::slice_name(&disaggregated_set("pd").build().meta, 0, "907fa611");
+        let set = serde_json::from_value(json!({"name": "pd", "uid": "pd-uid"})).unwrap();
+        let name = ComputeDomain::slice_name(&Meta::filtered(&set), 0, "907fa611");
         for (owner, set_uid, expected) in [
             ("pd-uid", "pd-uid", true),
             ("pd-uid", "restored-uid", true),
@@ -238,9 +241,8 @@ mod tests {
             ("other-uid", "pd-uid", false),
             ("", "pd-uid", false),
         ] {
-            let domain = compute_domain(&name)
-                .label(label::COMPUTE_DOMAIN_OWNER, owner)
-                .build();
+            let metadata = json!({"name": name, "labels": {label::COMPUTE_DOMAIN_OWNER: owner}});
+            let domain = ComputeDomain::new(&serde_json::from_value(metadata).unwrap());
             assert_eq!(domain.belongs_to("pd", set_uid), expected, "{owner}");
         }
     }

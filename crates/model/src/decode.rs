@@ -26,7 +26,7 @@ use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use serde_path_to_error::Segment;
 
-use crate::model::unsupported::Unsupported;
+use crate::unsupported::Unsupported;
 
 /// The limit on the [estimated](lws_api::json_size::JsonSize) memory of a decoded object. Larger
 /// objects lose fields. That never happens to a set that the webhook admitted, or to the
@@ -287,7 +287,7 @@ fn clamp_timestamps(value: &mut Value, section: &str, name: &str, errors: &mut D
 }
 
 /// Decodes `stored` as `K`, after removing each value that `K` rejects.
-pub(crate) fn decode_pruning<K: DeserializeOwned>(
+pub fn decode_pruning<K: DeserializeOwned>(
     stored: &mut Value,
     errors: &mut DecodeErrors,
 ) -> serde_json::Result<K> {

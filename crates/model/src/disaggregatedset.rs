@@ -1,6 +1,6 @@
 //! DisaggregatedSets and the scalers through which autoscalers resize their roles.
 
-pub(crate) mod rename;
+pub mod rename;
 
 use lws_api::disaggregatedset::{DisaggregatedSet, DisaggregatedSetSpec, DisaggregatedSetStatus};
 use lws_api::leaderworkerset::DisruptionPolicy;
@@ -9,7 +9,7 @@ use lws_api::rolescaler::{DisaggregatedSetRoleScaler, DisaggregatedSetRoleScaler
 
 use super::lws::limit_claim_templates;
 use super::{Meta, ObjectKey};
-use crate::model::unsupported::Unsupported;
+use crate::unsupported::Unsupported;
 
 /// A cached DisaggregatedSet.
 #[derive(Clone, Debug, PartialEq)]

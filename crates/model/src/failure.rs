@@ -57,7 +57,7 @@ pub enum FailureKind {
 }
 
 /// How one [`FailureKind`] is reported and handled.
-pub(crate) struct FailureRule<'a> {
+pub struct FailureRule<'a> {
     /// The reason in the log and in `status.recentFailures`, or `None` for that of the container.
     reason: Option<&'a str>,
     /// The label `cause` of the metric of recreations.
@@ -88,10 +88,11 @@ pub enum FailureClass {
 }
 
 /// The reason of a [`FailureKind::Disrupted`] pod whose node is lost.
-pub(crate) const NODE_LOST: &str = "NodeLost";
+pub const NODE_LOST: &str = "NodeLost";
 
 impl FailureKind {
-    pub(crate) fn rule(&self) -> FailureRule<'_> {
+    /// Returns how this kind of failure is reported and classified.
+    pub fn rule(&self) -> FailureRule<'_> {
         use FailureClass::{Crash, Deletion, Eviction, Hang, Other, SlowStart};
         let (reason, metric_cause, class) = match self {
             Self::Restarted => (None, "container_restarted", Crash),
@@ -118,19 +119,20 @@ impl FailureKind {
         }
     }
 
-    pub(crate) fn class(&self) -> FailureClass {
+    /// Returns the class of this kind of failure.
+    pub fn class(&self) -> FailureClass {
         self.rule().class
     }
 
     /// Returns the reason that the status shows, which is empty if it is that of a container.
-    pub(crate) fn reason(&self) -> &str {
+    pub fn reason(&self) -> &str {
         self.rule().reason.unwrap_or_default()
     }
 }
 
 impl FailureClass {
     /// Classifies an entry of `status.recentFailures`.
-    pub(crate) fn of(failure: &RecentFailure) -> Self {
+    pub fn of(failure: &RecentFailure) -> Self {
         match failure.container {
             Some(_) => Self::Crash,
             None => Self::of_reason(&failure.reason),
@@ -162,7 +164,7 @@ impl FailureClass {
 
     /// Returns whether the group can finish no request any more, so that `crashGracePeriodSeconds`
     /// applies.
-    pub(crate) fn ends_requests(self) -> bool {
+    pub fn ends_requests(self) -> bool {
         match self {
             Self::Crash | Self::SlowStart | Self::Hang | Self::NodeLoss => true,
             Self::Eviction | Self::Deletion | Self::NodeCondition | Self::Other => false,
@@ -170,7 +172,7 @@ impl FailureClass {
     }
 
     /// Returns whether the pod failed only by staying unready for too long.
-    pub(crate) fn is_deadline(self) -> bool {
+    pub fn is_deadline(self) -> bool {
         match self {
             Self::SlowStart | Self::Hang => true,
             Self::Crash
@@ -183,7 +185,7 @@ impl FailureClass {
     }
 
     /// Returns whether the failure counts against the revision of a group that was never ready.
-    pub(crate) fn fails_start(self) -> bool {
+    pub fn fails_start(self) -> bool {
         match self {
             Self::Crash | Self::SlowStart => true,
             Self::Hang
@@ -206,7 +208,7 @@ impl FailureClass {
 
     /// Returns whether the cause lies outside the group, so that its replacement is not expected to
     /// fail too.
-    pub(crate) fn is_external(self) -> bool {
+    pub fn is_external(self) -> bool {
         match self {
             Self::Eviction | Self::Deletion | Self::NodeCondition | Self::NodeLoss => true,
             Self::Crash | Self::SlowStart | Self::Hang | Self::Other => false,

@@ -88,14 +88,14 @@ impl<'a> GroupView<'a> {
     ///
     /// This reads the StatefulSet's status instead of the worker pods. That status lags behind the
     /// pods, so take the StatefulSet from
-    /// [`Cache::with_ready_workers`](crate::cache::Cache::with_ready_workers).
+    /// [`Cache::with_ready_workers`](lws_cache::Cache::with_ready_workers).
     pub fn is_ready(self) -> bool {
         self.is_ready_with(|sts| sts.status.available)
     }
 
     /// Like [`is_ready`](Self::is_ready), but `ready_workers` counts the StatefulSet's ready pods.
     // Test: `readiness_predicates_differ_in_what_they_check`.
-    pub(crate) fn is_ready_with(self, ready_workers: impl FnOnce(&StatefulSet) -> i32) -> bool {
+    pub fn is_ready_with(self, ready_workers: impl FnOnce(&StatefulSet) -> i32) -> bool {
         let has_all_workers = |sts: &StatefulSet| {
             self.size <= Some(unsigned(sts.replicas) + 1)
                 && sts.has_one_revision()
@@ -291,7 +291,7 @@ impl<'a> GroupView<'a> {
     /// `groupIdentity: Hash`. Duplicates are named after the leader's pod name, and real workers
     /// after its hostname. A duplicate is not a member, so it cannot make the group fail.
     // Test: `duplicate_workers_do_not_affect_the_group`.
-    pub(crate) fn is_duplicate(self, pod: &Pod) -> bool {
+    pub fn is_duplicate(self, pod: &Pod) -> bool {
         let leader = &*self.leader.key().name;
         let hostname = self.leader.hostname_or_name();
         hostname != leader
@@ -312,7 +312,7 @@ impl<'a> GroupView<'a> {
     }
 
     /// Returns the highest ordinal that a worker can have, or `None` if it is unknown.
-    pub(crate) fn last_worker_ordinal(self) -> Option<u32> {
+    pub fn last_worker_ordinal(self) -> Option<u32> {
         // A StatefulSet that kubernetes-sigs/lws created may have more replicas than the leader's
         // `size` annotation implies, so use the larger number.
         let by_sts = self

@@ -1,8 +1,13 @@
-//! The objects in the controllers' cache, trimmed to the fields that the controllers read. Also
-//! defines value types that several modules share.
+//! The Kubernetes objects as the controllers see them, trimmed to the fields that they read.
+//!
+//! A fact belongs here if one object or one [`Group`] shows it, such as whether a pod has failed. So do
+//! the values that controllers store in objects ([`state`]) and their [`migrations`]. A rule that
+//! compares several sets, or decides a write, does not.
+
+#![deny(missing_docs)]
 
 mod capabilities;
-pub(crate) mod compute_domain;
+pub mod compute_domain;
 pub mod decode;
 mod disaggregatedset;
 mod disruption_budget;
@@ -18,6 +23,8 @@ mod revision;
 mod service;
 pub mod serving;
 pub mod state;
+#[cfg(test)]
+mod testing;
 pub mod unsupported;
 mod values;
 mod volume_claim;
@@ -28,10 +35,10 @@ pub use capabilities::{
     Capabilities, DisabledFeatures, DomainSupport, SchedulerProvider, ServedKinds,
 };
 pub use compute_domain::ComputeDomain;
-pub(crate) use disaggregatedset::rename;
+pub use disaggregatedset::rename;
 pub use disaggregatedset::{Ds, RoleScaler};
 pub use disruption_budget::{MemberLabels, Pdb, PodSelector};
-pub(crate) use failure::NODE_LOST;
+pub use failure::NODE_LOST;
 pub use failure::{FailureClass, FailureKind, PodFailureCause};
 pub use gang::level::{Level, PodGroupRef};
 pub use gang::priority_class::PriorityClass;
@@ -45,19 +52,19 @@ pub use group::{
     Group, GroupView, Health, Placement, availability, identity, membership, recovery,
 };
 pub use lws::Lws;
-pub(crate) use meta::FOREGROUND_FINALIZER;
+pub use meta::FOREGROUND_FINALIZER;
 pub use meta::creator::Creator;
 pub use meta::kind::Kind;
 pub use meta::target::Target;
 pub use meta::{ControllerRef, Meta, ObjectKey, Uid, is_tool_key};
-pub(crate) use node::DRAIN_TAINTS;
+pub use node::DRAIN_TAINTS;
 pub use node::filter::{MAX_CONSTRAINT_BYTES, NodeFilter};
 pub use node::{Node, NodeState, NodeTaint};
 pub use pod::blocked_container::{BlockedContainer, ContainerFault};
 pub use pod::cause::{AwaitedClaim, Cause, SCHEDULER_REPORT};
-pub(crate) use pod::conditions::KUEUE_TIMEOUT;
+pub use pod::conditions::KUEUE_TIMEOUT;
 pub use pod::conditions::{EVICTED, PodConditions};
-pub(crate) use pod::decode::is_positive;
+pub use pod::decode::is_positive;
 pub use pod::partial_readiness::PartialReadiness;
 pub use pod::restart::Restart;
 pub use pod::scheduler_report::SchedulerReport;
@@ -67,13 +74,13 @@ pub use service::Service;
 pub use values::compact::{CompactList, CompactMap};
 pub use values::duration::{GoDuration, InvalidDuration};
 pub use values::field_error::{ErrorList, FieldError, FieldErrorType};
-pub(crate) use values::int_or_percent::{IntOrPercent, Round};
+pub use values::int_or_percent::{IntOrPercent, Round};
 pub use values::json;
 pub use values::numbers;
 pub use values::quantity::Quantity;
 pub use values::timers::Timers;
-pub(crate) use values::{clock, resource_version, text};
-pub(crate) use volume_claim::RetentionPolicy;
+pub use values::{clock, resource_version, text};
+pub use volume_claim::RetentionPolicy;
 pub use volume_claim::VolumeClaim;
 pub use workload::deployment::{Deployment, DeploymentStatus, ReplicaSet};
 pub use workload::stateful_set::{StatefulSet, StatefulSetStatus};

@@ -8,7 +8,7 @@ use lws_api::names::{ds_label, label};
 
 use super::numbers::unsigned;
 use super::{IntOrPercent, Meta, ObjectKey, Round, state};
-use crate::model::unsupported::Unsupported;
+use crate::unsupported::Unsupported;
 
 /// A cached LeaderWorkerSet.
 #[derive(Clone, Debug, PartialEq)]
@@ -45,7 +45,7 @@ impl Lws {
 
     /// Returns whether upstream v0.9 created this set for a DisaggregatedSet. That release had no
     /// slices, so neither the set's name nor its pod labels have a slice index.
-    pub(crate) fn predates_slices(&self) -> bool {
+    pub fn predates_slices(&self) -> bool {
         is_named_without_slice(&self.key().name, |key| self.meta.labels.get(key))
     }
 
@@ -138,7 +138,7 @@ impl Lws {
 
     /// Returns the time since which the status has reported [an exceeded
     /// quota](Self::exceeds_quota).
-    pub(crate) fn over_quota_since(&self) -> Option<Timestamp> {
+    pub fn over_quota_since(&self) -> Option<Timestamp> {
         Some(self.status.record.over_quota_time.as_ref()?.0)
     }
 

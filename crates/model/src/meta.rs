@@ -19,7 +19,7 @@ use self::cached_keys::{INTERNED, is_cached_key};
 use super::{CompactList, CompactMap, Creator, Kind};
 
 /// The finalizer that keeps an object until the garbage collector has deleted its dependents.
-pub(crate) const FOREGROUND_FINALIZER: &str = "foregroundDeletion";
+pub const FOREGROUND_FINALIZER: &str = "foregroundDeletion";
 
 /// The `metadata.uid` of an object.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
@@ -92,7 +92,7 @@ pub struct ControllerRef {
 
 impl ControllerRef {
     /// Returns the API group, which is empty for the core group.
-    pub(crate) fn api_group(&self) -> &str {
+    pub fn api_group(&self) -> &str {
         let parts = self.api_version.split_once('/');
         parts.map_or("", |(group, _)| group)
     }

@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::Taint;
 use super::{CompactList, CompactMap, Meta, is_positive, wire};
 
 /// The taints that `kubectl drain` and node autoscalers put on a node that they drain.
-pub(crate) const DRAIN_TAINTS: [&str; 3] = [
+pub const DRAIN_TAINTS: [&str; 3] = [
     "node.kubernetes.io/unschedulable",
     "ToBeDeletedByClusterAutoscaler",
     "karpenter.sh/disrupted",
@@ -32,7 +32,7 @@ pub struct Node {
 
 impl Node {
     /// Returns whether both versions of a node are in the same state and accept the same pods.
-    pub(crate) fn is_equivalent(&self, other: &Self) -> bool {
+    pub fn is_equivalent(&self, other: &Self) -> bool {
         self.state == other.state
             && self.is_cordoned == other.is_cordoned
             && self.taints == other.taints

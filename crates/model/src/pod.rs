@@ -129,7 +129,7 @@ impl Pod {
 
     /// Returns `spec.hostname`, or else the pod's name. A leader's worker StatefulSet is named
     /// after this value.
-    pub(crate) fn hostname_or_name(&self) -> &str {
+    pub fn hostname_or_name(&self) -> &str {
         if self.hostname.is_empty() {
             &self.key().name
         } else {
@@ -243,7 +243,7 @@ impl Pod {
     }
 
     /// Returns the parsed message of the `PodScheduled` condition, if the pod is unschedulable.
-    pub(crate) fn report(&self) -> Option<&SchedulerReport> {
+    pub fn report(&self) -> Option<&SchedulerReport> {
         if !self.is_unschedulable() {
             return None;
         }

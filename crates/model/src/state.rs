@@ -91,7 +91,7 @@ mod group;
 mod ignored_restarts;
 mod leaderworkerset;
 mod pod_template;
-pub(crate) mod recent_failures;
+pub mod recent_failures;
 pub mod reclaims;
 pub mod replacements;
 mod restart_counts;

@@ -36,7 +36,7 @@ pub struct Unsupported {
 impl Unsupported {
     /// Records that a known field of the spec could not be decoded. That spec must not be
     /// reconciled, because using the field's default could scale the set down.
-    pub(crate) fn undecodable(error: &str) -> Self {
+    pub fn undecodable(error: &str) -> Self {
         Self {
             unknown: Vec::new(),
             error: Some(error.to_owned()),
@@ -99,7 +99,7 @@ impl Unsupported {
     }
 
     /// Returns the message that lists the unknown fields, and says what is paused because of them.
-    pub(crate) fn message(&self) -> String {
+    pub fn message(&self) -> String {
         if let Some(error) = &self.error {
             return format!("Reconciliation is paused because the spec cannot be decoded: {error}");
         }

@@ -1,6 +1,6 @@
 //! Value types that are not specific to one kind of object.
 
-pub(crate) mod clock;
+pub mod clock;
 pub(super) mod compact;
 pub(super) mod duration;
 pub(super) mod field_error;
@@ -8,6 +8,6 @@ pub(super) mod int_or_percent;
 pub mod json;
 pub mod numbers;
 pub(super) mod quantity;
-pub(crate) mod resource_version;
-pub(crate) mod text;
+pub mod resource_version;
+pub mod text;
 pub(super) mod timers;

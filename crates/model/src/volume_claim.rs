@@ -10,7 +10,7 @@ use lws_api::names::{ds_label, label};
 use lws_api::packed::Packed;
 
 use super::{Ds, Lws, Meta};
-use crate::model::identity::parse_ordinal;
+use crate::identity::parse_ordinal;
 
 /// The field managers of the StatefulSet controller in Kubernetes, k3s and MicroK8s. A field
 /// manager is named after the binary. Under another name, no claim counts as new, and all are kept.
@@ -74,14 +74,16 @@ impl From<PartialObjectMeta<PersistentVolumeClaim>> for VolumeClaim {
 
 /// A `persistentVolumeClaimRetentionPolicy`. A field is true if its value is `Delete`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct RetentionPolicy {
+pub struct RetentionPolicy {
+    /// Whether `whenDeleted` is `Delete`.
     pub when_deleted: bool,
+    /// Whether `whenScaled` is `Delete`.
     pub when_scaled: bool,
 }
 
 impl RetentionPolicy {
     /// Returns the policy of a LeaderWorkerSet or of the template of a role.
-    pub(crate) fn new(spec: &LeaderWorkerSetSpec) -> Self {
+    pub fn new(spec: &LeaderWorkerSetSpec) -> Self {
         let policy = &spec
             .leader_worker_template
             .persistent_volume_claim_retention_policy;
@@ -94,7 +96,7 @@ impl RetentionPolicy {
     /// Returns the current policy of a role. A role that was removed may have been renamed, so its
     /// policy is `Retain` if another role retains its claims, and otherwise `None`.
     // Test: `claims_of_a_renamed_role_follow_a_change_to_retain`.
-    pub(crate) fn for_role(ds: &Ds, name: &str) -> Option<Self> {
+    pub fn for_role(ds: &Ds, name: &str) -> Option<Self> {
         if let Some(role) = ds.spec.roles.iter().find(|role| role.name == name) {
             return role.spec.as_ref().map(Self::new);
         }
@@ -107,7 +109,7 @@ impl RetentionPolicy {
     }
 
     /// Returns the current policy of the role that `child` runs.
-    pub(crate) fn for_child(ds: &Ds, child: &Lws) -> Option<Self> {
+    pub fn for_child(ds: &Ds, child: &Lws) -> Option<Self> {
         Self::for_role(ds, child.meta.label(ds_label::ROLE))
     }
 }

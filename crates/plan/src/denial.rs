@@ -7,12 +7,12 @@
 //! No other module depends on the wording. Callers classify a message when it arrives, and then use
 //! only the result.
 
-use crate::model::Quantity;
+use lws_model::Quantity;
 
 /// The message with which the pod webhook denies a new leader while other groups need the remaining
 /// quota. It is classified as [`ApiDenial::OtherQuotaExceeded`], so the creation is retried as
 /// after any quota denial.
-pub(crate) const LEADER_DENIAL: &str =
+pub const LEADER_DENIAL: &str =
     "other groups have exceeded quota, so this leader waits until they have their pods";
 
 /// The reason for which the API server refused a request.
@@ -139,7 +139,7 @@ pub fn lasting_reason(message: &str) -> String {
 
 /// Removes the requested and used amounts from a ResourceQuota's denial message, and keeps the
 /// limit. This makes the message stable, because the usage changes with every pod in the namespace.
-pub(crate) fn without_usage(message: &str) -> String {
+pub fn without_usage(message: &str) -> String {
     let Some((quota, amounts)) = message.split_once(", requested: ") else {
         return message.to_owned();
     };

@@ -16,7 +16,7 @@ pub struct ExpectedTemplate(Value);
 impl ExpectedTemplate {
     /// Wraps a pod template. The caller must have removed the empty and zero values that the API
     /// server always omits.
-    pub(crate) fn new(normalized: Value) -> Self {
+    pub fn new(normalized: Value) -> Self {
         Self(normalized)
     }
 

@@ -2,7 +2,7 @@
 
 pub mod correlator;
 
-use crate::model::{Kind, Lws, Meta, ObjectKey, Pod, Target, Uid};
+use lws_model::{Ds, Kind, Lws, Meta, ObjectKey, Pod, RoleScaler, Target, Uid};
 
 /// The maximum length of a note that the API server accepts, in bytes.
 pub const MAX_NOTE_BYTES: usize = 1024;
@@ -64,6 +64,18 @@ pub struct Reference {
     pub target: Target,
     /// The UID, or empty if it is not known yet.
     pub uid: Uid,
+}
+
+impl From<&RoleScaler> for Reference {
+    fn from(scaler: &RoleScaler) -> Self {
+        Self::of(Kind::RoleScaler, &scaler.meta)
+    }
+}
+
+impl From<&Ds> for Reference {
+    fn from(ds: &Ds) -> Self {
+        Self::of(Kind::DisaggregatedSet, &ds.meta)
+    }
 }
 
 impl From<&Lws> for Reference {

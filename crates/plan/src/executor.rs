@@ -9,18 +9,18 @@ mod request;
 
 use std::sync::Arc;
 
+use lws_model::json::str_at;
+use lws_model::{Kind, Meta, Target, Uid, wire};
 use serde::Deserialize;
 use serde_json::Value;
 
 pub use self::request::Request;
 use self::request::request;
-use crate::model::json::str_at;
-use crate::model::{Kind, Meta, Target, Uid, wire};
-use crate::plan::denial::{ApiDenial, is_by_policy};
-use crate::plan::dropped_fields::with_free_name;
-use crate::plan::outcome::{ErrorKind, Expectation, Failure, Outcome, StepResult, Written};
-use crate::plan::ownership::{Ownership, classify};
-use crate::plan::{Intent, OnAlreadyExists, OnError, Step, Subresource};
+use crate::denial::{ApiDenial, is_by_policy};
+use crate::dropped_fields::with_free_name;
+use crate::outcome::{ErrorKind, Expectation, Failure, Outcome, StepResult, Written};
+use crate::ownership::{Ownership, classify};
+use crate::{Intent, OnAlreadyExists, OnError, Step, Subresource};
 
 /// Which request of the current step the executor is handling.
 #[derive(Clone, Debug, PartialEq)]

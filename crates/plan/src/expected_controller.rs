@@ -1,6 +1,6 @@
 //! The owner that lws expects an existing object to have.
 
-use crate::model::{Kind, Meta, Uid};
+use lws_model::{Kind, Meta, Uid};
 
 /// The controller reference that an owned object must have.
 #[derive(Clone, Debug, PartialEq, Eq)]

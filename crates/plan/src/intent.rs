@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use lws_model::{Kind, Meta, Pod, Target, Uid};
 use serde_json::{Map, Value};
 
 use super::Requirement;
@@ -9,7 +10,6 @@ use super::dropped_fields::ExpectedTemplate;
 use super::events::Event;
 use super::expected_controller::ExpectedController;
 use super::quota::GroupUsage;
-use crate::model::{Kind, Meta, Pod, Target, Uid};
 
 /// The API operation of one step: a write, or a check that precedes one. It can take several
 /// requests.

@@ -9,7 +9,7 @@
 pub enum Intervention {
     /// The recreation of a failed group is delayed by `restartBackoff`.
     Backoff,
-    /// The group becomes [exhausted](crate::model::Pod::is_exhausted): it is stopped, and may not
+    /// The group becomes [exhausted](lws_model::Pod::is_exhausted): it is stopped, and may not
     /// restart again.
     Exhaustion,
     /// The group is recreated. `docs/reference/metrics.md` lists the values of the two labels.

@@ -2,8 +2,13 @@
 //!
 //! Controllers perform no I/O. They return a [`Plan`], whose [`Step`]s the [`executor`] turns into
 //! API requests. The process can stop after any step, so every prefix of a plan must be safe.
+//!
+//! This crate says how a write is made safe, with preconditions and ownership checks. The controllers
+//! decide which writes to make.
 
-pub(crate) mod batch;
+#![deny(missing_docs)]
+
+pub mod batch;
 pub mod denial;
 pub mod dropped_fields;
 pub mod events;
@@ -11,7 +16,7 @@ pub mod executor;
 mod expected_controller;
 mod intent;
 mod intervention;
-pub(crate) mod metadata_patch;
+pub mod metadata_patch;
 pub mod outcome;
 pub mod ownership;
 pub mod quota;
@@ -23,15 +28,16 @@ mod step;
 
 use std::time::Duration;
 
+use lws_model::Target;
+
 use self::denial::ApiDenial;
 use self::events::Event;
 pub use self::intent::{Intent, OnAlreadyExists, Precondition, Propagation, Subresource};
 pub use self::intervention::Intervention;
 pub use self::reason::Reason;
-pub(crate) use self::recorded_failure::RecordedFailure;
+pub use self::recorded_failure::RecordedFailure;
 pub use self::requirement::Requirement;
 pub use self::step::{OnError, Purpose, Step};
-use crate::model::Target;
 
 /// The writes and events that a controller derived from one snapshot of the cache.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -52,7 +58,7 @@ pub struct Plan {
 
 impl Plan {
     /// Requests another reconcile after at most `delay`, if there is one.
-    pub(crate) fn requeue(&mut self, delay: impl Into<Option<Duration>>) {
+    pub fn requeue(&mut self, delay: impl Into<Option<Duration>>) {
         self.requeue_after = self.requeue_after.into_iter().chain(delay.into()).min();
     }
 

@@ -3,20 +3,22 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+use lws_model::state::Annotation;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::model::state::Annotation;
-
 /// Changes to labels or annotations. `None` removes the key, which `ObjectMeta` cannot express.
-pub(crate) type Changes = BTreeMap<&'static str, Option<String>>;
+pub type Changes = BTreeMap<&'static str, Option<String>>;
 
 /// A change to one field of `metadata`.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) enum MetadataPatch {
+pub enum MetadataPatch {
+    /// Sets or removes labels.
     Labels(Changes),
+    /// Sets or removes annotations.
     Annotations(Changes),
+    /// Replaces all owner references.
     OwnerReferences(Vec<OwnerReference>),
 }
 

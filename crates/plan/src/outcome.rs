@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use lws_model::{Target, Uid};
 use serde_json::Value;
 
-use crate::model::{Target, Uid};
-use crate::plan::denial::ApiDenial;
-use crate::plan::events::Event;
-use crate::plan::{OnError, Step};
+use crate::denial::ApiDenial;
+use crate::events::Event;
+use crate::{OnError, Step};
 
 /// The category of a failed request, which determines how it is retried.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -96,7 +96,7 @@ impl Outcome {
 
     /// Returns the step that caused [`Self::failure`]: the first one that failed and is not
     /// optional.
-    pub(crate) fn first_failed<'a>(&'a self, steps: &'a [Step]) -> Option<&'a Step> {
+    pub fn first_failed<'a>(&'a self, steps: &'a [Step]) -> Option<&'a Step> {
         self.results_of(steps)
             .find(|(step, result)| result.error().is_some() && step.on_error != OnError::Tolerate)
             .map(|(step, _)| step)
@@ -130,14 +130,14 @@ impl StepResult {
     }
 
     /// Returns the resourceVersion of [`Self::response`].
-    pub(crate) fn resource_version(&self) -> Option<&str> {
+    pub fn resource_version(&self) -> Option<&str> {
         self.response()?
             .pointer("/metadata/resourceVersion")?
             .as_str()
     }
 
     /// Returns the error message of a failed step.
-    pub(crate) fn error(&self) -> Option<&str> {
+    pub fn error(&self) -> Option<&str> {
         match self {
             Self::Rejected(_, message) | Self::Failed(message) => Some(message),
             Self::Skipped | Self::Performed(_) | Self::Found(_) => None,
@@ -145,7 +145,7 @@ impl StepResult {
     }
 
     /// Returns the reason for which the API server refused the step, if it did.
-    pub(crate) fn denial(&self) -> Option<ApiDenial> {
+    pub fn denial(&self) -> Option<ApiDenial> {
         match self {
             Self::Rejected(denial, _) => Some(*denial),
             Self::Skipped | Self::Performed(_) | Self::Found(_) | Self::Failed(_) => None,

@@ -9,14 +9,14 @@ use std::collections::BTreeMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::label;
-
-use crate::model::identity::short_key;
-use crate::model::{
+use lws_model::identity::short_key;
+use lws_model::{
     CompactMap, Creator, Deployment, Kind, Lws, Meta, ObjectKey, Pod, Service, StatefulSet, state,
 };
-pub use crate::plan::expected_controller::ExpectedController;
-use crate::plan::metadata_patch::MetadataPatch;
-use crate::plan::{Intent, Reason, Step, Subresource};
+
+pub use crate::expected_controller::ExpectedController;
+use crate::metadata_patch::MetadataPatch;
+use crate::{Intent, Reason, Step, Subresource};
 
 /// The relation of an existing object to its expected controller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,7 +62,7 @@ pub fn is_orphan(meta: &Meta, selector: Option<&CompactMap>, lws: &ObjectKey) ->
 /// Returns whether an unrelated StatefulSet or Deployment has the name that `lws` needs for its
 /// leaders. The pods of that workload could be mistaken for members of the set. `sts` and
 /// `deployment` are the objects with that name.
-pub(crate) fn has_foreign_workload(
+pub fn has_foreign_workload(
     lws: &Lws,
     sts: Option<&StatefulSet>,
     deployment: Option<&Deployment>,
@@ -78,12 +78,12 @@ pub(crate) fn has_foreign_workload(
 }
 
 /// Returns the name of a group's worker StatefulSet and Service, for any `groupIdentity`.
-pub(crate) fn group_name(lws: &ObjectKey, group_index: &str) -> String {
+pub fn group_name(lws: &ObjectKey, group_index: &str) -> String {
     format!("{}-{}", lws.name, short_key(group_index))
 }
 
 /// Returns whether the name, labels and selector are those of a worker StatefulSet of `lws`.
-pub(crate) fn is_worker_sts(sts: &StatefulSet, lws: &ObjectKey) -> bool {
+pub fn is_worker_sts(sts: &StatefulSet, lws: &ObjectKey) -> bool {
     let (meta, name) = (&sts.meta, &*sts.key().name);
     let selector = [label::NAME, label::GROUP_INDEX, label::GROUP_KEY]
         .map(|key| (key.to_owned(), meta.label(key).to_owned()));
@@ -95,7 +95,7 @@ pub(crate) fn is_worker_sts(sts: &StatefulSet, lws: &ObjectKey) -> bool {
 }
 
 /// Returns the group index if `service` is the ownerless Service of one group of `lws`.
-pub(crate) fn orphaned_service_group<'a>(service: &'a Service, lws: &ObjectKey) -> Option<&'a str> {
+pub fn orphaned_service_group<'a>(service: &'a Service, lws: &ObjectKey) -> Option<&'a str> {
     let index = service.selector.get(label::GROUP_INDEX)?;
     let selector = BTreeMap::from([
         (label::NAME.to_owned(), lws.name.to_string()),
@@ -114,7 +114,7 @@ pub(crate) fn orphaned_service_group<'a>(service: &'a Service, lws: &ObjectKey) 
 /// Returns whether the Service of a leader's group needs no further action. That is true if the
 /// leader controls the Service and it is not terminating, or if the Service belongs to another
 /// tool.
-pub(crate) fn is_final_service(service: &Service, leader: &Pod, lws: &ObjectKey) -> bool {
+pub fn is_final_service(service: &Service, leader: &Pod, lws: &ObjectKey) -> bool {
     match classify(
         &service.meta,
         &ExpectedController::of(Kind::Pod, &leader.meta),
@@ -126,7 +126,7 @@ pub(crate) fn is_final_service(service: &Service, leader: &Pod, lws: &ObjectKey)
 }
 
 /// Builds the reference from a child to its controller.
-pub(crate) fn controller_reference(kind: Kind, owner: &Meta) -> OwnerReference {
+pub fn controller_reference(kind: Kind, owner: &Meta) -> OwnerReference {
     OwnerReference {
         api_version: kind.api_version().to_owned(),
         kind: kind.name().to_owned(),
@@ -143,26 +143,26 @@ pub(crate) fn controller_reference(kind: Kind, owner: &Meta) -> OwnerReference {
 ///   again, or the garbage collector would delete them.
 /// - Destructive writes that depend on the owner's spec. After a failover, the cache can show the
 ///   effects of an edit before the edit itself.
-pub(crate) fn check_owner(kind: Kind, owner: &Meta) -> Step {
+pub fn check_owner(kind: Kind, owner: &Meta) -> Step {
     let intent = Intent::assert_unchanged(kind, owner, Subresource::Status);
     Step::new(Reason::OwnerCheck, intent)
 }
 
 /// Returns whether `name` starts with `<LeaderWorkerSet name>-`.
-pub(crate) fn is_named_after(lws: &Lws, name: &str) -> bool {
+pub fn is_named_after(lws: &Lws, name: &str) -> bool {
     name.strip_prefix(&*lws.key().name)
         .is_some_and(|suffix| suffix.starts_with('-'))
 }
 
 /// Builds the step that makes `lws` the controller of an orphan.
-pub(crate) fn adopt_by_lws(kind: Kind, orphan: &Meta, lws: &Lws) -> Step {
+pub fn adopt_by_lws(kind: Kind, orphan: &Meta, lws: &Lws) -> Step {
     let owner = controller_reference(Kind::LeaderWorkerSet, &lws.meta);
     adopt(kind, orphan, vec![owner])
 }
 
 /// Builds the step that makes the leader pod the controller of an orphan, or deletes the orphan if
 /// there is no leader.
-pub(crate) fn adopt_or_delete(kind: Kind, orphan: &Meta, leader: Option<&Pod>) -> Option<Step> {
+pub fn adopt_or_delete(kind: Kind, orphan: &Meta, leader: Option<&Pod>) -> Option<Step> {
     match leader {
         // A terminating leader must not adopt anything. Handle the orphan once that leader is gone.
         Some(leader) if leader.meta.is_terminating() => None,
@@ -176,13 +176,13 @@ pub(crate) fn adopt_or_delete(kind: Kind, orphan: &Meta, leader: Option<&Pod>) -
 }
 
 /// Builds the step that deletes an orphan, unless it changed since it was read.
-pub(crate) fn delete_orphan(kind: Kind, orphan: &Meta) -> Step {
+pub fn delete_orphan(kind: Kind, orphan: &Meta) -> Step {
     let intent = Intent::delete_unchanged(kind, orphan);
     Step::new(Reason::OrphanObsolete, intent)
 }
 
 /// Builds the step that sets the owners of an orphan.
-pub(crate) fn adopt(kind: Kind, orphan: &Meta, owners: Vec<OwnerReference>) -> Step {
+pub fn adopt(kind: Kind, orphan: &Meta, owners: Vec<OwnerReference>) -> Step {
     let body = MetadataPatch::OwnerReferences(owners).body();
     let intent = Intent::patch_unchanged(kind, orphan, body);
     Step::new(Reason::OrphanAdopted, intent)
@@ -198,18 +198,18 @@ pub fn leader_selector(lws: &ObjectKey) -> BTreeMap<String, String> {
 }
 
 /// Returns the expected controller of a LeaderWorkerSet's children.
-pub(crate) fn controller(lws: &Lws) -> ExpectedController {
+pub fn controller(lws: &Lws) -> ExpectedController {
     ExpectedController::of(Kind::LeaderWorkerSet, &lws.meta)
 }
 
 #[cfg(test)]
 mod tests {
+    use lws_fixtures::{controlled_by, stateful_set};
+    use lws_model::StatefulSet;
     use serde_json::json;
 
     use super::Ownership::{Foreign, Leftover, Owned};
     use super::*;
-    use crate::model::StatefulSet;
-    use crate::testing::{controlled_by, stateful_set};
 
     fn sts(metadata: serde_json::Value, selector: serde_json::Value) -> StatefulSet {
         stateful_set("demo")

@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
+use lws_model::Quantity;
+use lws_model::json::list_at;
 use serde_json::Value;
 
 use super::denial::quota_denial;
-use crate::model::Quantity;
-use crate::model::json::list_at;
 
 /// A lower bound on the ResourceQuota usage of a group's pods, or of some of them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -116,7 +116,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::plan::denial::ApiDenial;
+    use crate::denial::ApiDenial;
 
     #[test]
     fn pod_is_denied_only_if_it_needs_more_than_is_left() {

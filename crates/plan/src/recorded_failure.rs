@@ -4,11 +4,10 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use lws_api::failure::FailureAction;
 use lws_api::names::annotation;
+use lws_model::state::{self, Annotation, UidBinding};
+use lws_model::{Pod, PodFailureCause};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-
-use crate::model::state::{self, Annotation, UidBinding};
-use crate::model::{Pod, PodFailureCause};
 
 /// The content of the leader's `group-failure` annotation: a failure, and the action that
 /// `failurePolicy` selected for it.
@@ -16,18 +15,21 @@ use crate::model::{Pod, PodFailureCause};
 /// The action can take many writes, which delete the pods whose status shows the failure. The
 /// annotation lets a later reconcile finish the action, even after a controller restart.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct RecordedFailure {
+pub struct RecordedFailure {
     /// The leader's UID, so that the annotation [does not apply](UidBinding) to a copy of the pod.
     leader: String,
+    /// When the failure was recorded.
     pub time: Time,
+    /// The action that was chosen for the failure.
     pub action: FailureAction,
+    /// What failed.
     pub cause: PodFailureCause,
 }
 
 impl RecordedFailure {
     /// Reads the leader's `group-failure` annotation. Returns `None` if it is missing, is malformed
     /// or has the UID of another pod.
-    pub(crate) fn read(leader: &Pod) -> Option<Self> {
+    pub fn read(leader: &Pod) -> Option<Self> {
         if !state::has_failure(&leader.meta) {
             return None;
         }
@@ -35,7 +37,7 @@ impl RecordedFailure {
     }
 
     /// Encodes the `group-failure` annotation of `leader` as a JSON object.
-    pub(crate) fn encode(
+    pub fn encode(
         leader: &Pod,
         action: FailureAction,
         cause: PodFailureCause,

@@ -3,11 +3,10 @@
 use std::sync::Arc;
 
 use lws_api::failure::FailurePolicy;
+use lws_model::json::list_at;
+use lws_model::{Node, NodeState, wire};
 use serde::Deserialize;
 use serde_json::Value;
-
-use crate::model::json::list_at;
-use crate::model::{Node, NodeState, wire};
 
 /// A condition that an object must meet on the API server, and not only in the cache.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -4,14 +4,14 @@ use k8s_openapi::api::core::v1::{
     NodeSelectorRequirement, PodSchedulingGate, PreferredSchedulingTerm,
 };
 use lws_api::names::{REPLACEMENT_GATE, annotation};
+use lws_model::{Kind, Pod};
 use serde_json::{Value, json};
 
-use crate::model::{Kind, Pod};
-use crate::plan::{Intent, Reason, Step};
+use crate::{Intent, Reason, Step};
 
 /// The pod deletion cost of a leader that has the scheduling gate. It makes a ReplicaSet remove
 /// those leaders first when it scales down.
-pub(crate) const COST_WHILE_GATED: &str = "-100";
+pub const COST_WHILE_GATED: &str = "-100";
 
 /// The event reason for a leader that keeps its scheduling gate until a terminating group is gone.
 pub const DEFERRED: &str = "GroupReplacementDeferred";
@@ -29,7 +29,7 @@ const OTHER_DOMAINS_WEIGHT: i32 = 50;
 ///
 /// Node affinity is immutable once the gate is gone. So the same patch makes the leader avoid nodes
 /// whose label `topology` has one of the `avoided` values.
-pub(crate) fn remove_gate(leader: &Pod, topology: Option<&str>, avoided: &[String]) -> Step {
+pub fn remove_gate(leader: &Pod, topology: Option<&str>, avoided: &[String]) -> Step {
     let mut patch = without_gate(leader);
     if let Some(key) = topology
         && let Some(affinity) = avoiding(leader, key, avoided)
@@ -87,9 +87,9 @@ fn without_gate(leader: &Pod) -> Value {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use lws_fixtures::pod;
 
-    use crate::testing::pod;
+    use super::*;
 
     #[test]
     fn other_gates_are_preserved() {

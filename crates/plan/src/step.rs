@@ -1,8 +1,9 @@
 //! One write of a plan, with what follows from its success or failure.
 
+use lws_model::{PodFailureCause, Target};
+
 use super::events::{Action, Event, Reference};
 use super::{Intent, Intervention, Reason};
-use crate::model::{PodFailureCause, Target};
 
 /// One write with its reason, events and error policy.
 #[derive(Clone, Debug, PartialEq)]
@@ -115,7 +116,7 @@ impl Step {
     }
 
     /// Returns a `FailedUpdate` warning on `owner` that names the written object.
-    pub(crate) fn generic_warning(&self, owner: impl Into<Reference>) -> Event {
+    pub fn generic_warning(&self, owner: impl Into<Reference>) -> Event {
         let Target { kind, key } = self.intent.target();
         let note = format!("Failed to reconcile {} {}", kind.name(), key.name);
         Event::warning(owner, "FailedUpdate", Action::Update, note)

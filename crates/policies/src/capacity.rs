@@ -12,14 +12,15 @@
 //! | Must a failing revision release its capacity, because nothing serves? | [`FailedRevision`] |
 //!
 //! This module writes nothing. Rollouts, drains and the [capacity
-//! controller](crate::controllers::capacity) act on the answers. See `docs/design/capacity.md`.
+//! controller](lws_capacity) act on the answers. See `docs/design/capacity.md`.
 //!
 //! lws does not reserve a failed group's nodes for its replacement, because one tenant could then
 //! block the nodes of another. Pod priority solves most of that problem.
 
 mod amounts;
-pub(crate) mod node_pool;
+pub mod node_pool;
 mod outage;
+pub mod pending_groups;
 mod pool;
 mod precedence;
 mod shortage;
@@ -30,7 +31,7 @@ use std::time::Duration;
 pub(crate) use self::amounts::PODS;
 pub use self::amounts::{Amounts, GroupRequests};
 pub use self::outage::FailedRevision;
-pub(crate) use self::outage::{copy_of, lacks_released_capacity, serving_copies};
+pub use self::outage::{copy_of, lacks_released_capacity, serving_copies};
 pub use self::pool::{Pool, competing_peers, selects_no_node};
 pub use self::precedence::{CapacityDemand, NonServingGroup, cannot_serve, completes};
 pub use self::shortage::{Lack, Shortage, Shortages, UnscheduledRole};

@@ -2,17 +2,16 @@
 //! `persistentVolumeClaimRetentionPolicy` applies, and releases those that are to be retained.
 
 use lws_api::names::CLAIMS_FINALIZER;
+use lws_model::{Kind, Lws, Meta, Uid, VolumeClaim};
+use lws_plan::metadata_patch::MetadataPatch;
+use lws_plan::ownership::group_name;
+use lws_plan::{Intent, OnError, Reason, Step};
 use serde_json::json;
-
-use crate::model::{Kind, Lws, Meta, Uid, VolumeClaim};
-use crate::plan::metadata_patch::MetadataPatch;
-use crate::plan::ownership::group_name;
-use crate::plan::{Intent, OnError, Reason, Step};
 
 /// Returns whether deleting the LeaderWorkerSet also deletes `claim`, because the set or one of its
 /// StatefulSets controls the claim.
 // Test: `claim_without_an_owner_is_not_deleted_with_the_lws`.
-pub(super) fn is_deleted_with(lws: &Lws, claim: &VolumeClaim) -> bool {
+pub fn is_deleted_with(lws: &Lws, claim: &VolumeClaim) -> bool {
     claim.meta.controller_ref.is_some() && group_of(lws, &lws.meta.uid, claim).is_some()
 }
 
@@ -20,7 +19,7 @@ pub(super) fn is_deleted_with(lws: &Lws, claim: &VolumeClaim) -> bool {
 /// claim. `policy_owner` is the UID of the LeaderWorkerSet or DisaggregatedSet whose deletion
 /// triggers `whenDeleted`.
 // Test: `adopts_and_deletes_only_claims_that_this_lws_used`.
-pub(super) fn group_of(lws: &Lws, policy_owner: &Uid, claim: &VolumeClaim) -> Option<u32> {
+pub fn group_of(lws: &Lws, policy_owner: &Uid, claim: &VolumeClaim) -> Option<u32> {
     let (template, group) = claim.origin()?;
     let is_owned = match &claim.meta.controller_ref {
         Some(owner) if owner.kind == Kind::StatefulSet.name() => {
@@ -39,7 +38,7 @@ pub(super) fn group_of(lws: &Lws, policy_owner: &Uid, claim: &VolumeClaim) -> Op
 }
 
 /// Returns the step that removes the controller reference of `claim`.
-pub(super) fn remove_owner(claim: &VolumeClaim) -> Step {
+pub fn remove_owner(claim: &VolumeClaim) -> Step {
     let patch = MetadataPatch::OwnerReferences(claim.other_owners.unpack());
     let intent = Intent::patch_unchanged(Kind::PersistentVolumeClaim, &claim.meta, patch.body());
     Step::new(Reason::ClaimDiffers, intent)
@@ -51,7 +50,7 @@ pub(super) fn remove_owner(claim: &VolumeClaim) -> Step {
 /// The finalizer is removed once the set owns none of them. Until the set is deleted, the usual
 /// reconcile of its claims removes the owner references.
 // Test: `deletion_right_after_a_change_to_retain`.
-pub(super) fn finalize<'a>(
+pub fn finalize<'a>(
     kind: Kind,
     set: &Meta,
     retained: impl Iterator<Item = &'a VolumeClaim>,

@@ -12,6 +12,6 @@
 pub mod budget;
 pub mod budget_spec;
 pub mod eviction;
-pub(crate) mod groups;
+pub mod groups;
 pub(crate) mod stranded;
 pub mod surge_evictions;

@@ -16,7 +16,7 @@
 //! 2. `preferences` turns the avoided nodes into the node affinity of a new pod.
 //! 3. `explanation` describes the avoided nodes for events and for the plugin.
 //!
-//! These modules only read the [`FailureLog`](crate::model::state::failure_log::FailureLog). Other
+//! These modules only read the [`FailureLog`](lws_model::state::failure_log::FailureLog). Other
 //! modules maintain it:
 //!
 //! | Module | Task |
@@ -31,7 +31,7 @@ mod ranking;
 
 pub use self::explanation::explain_avoided_nodes;
 pub use self::preferences::AvoidedNodes;
-pub(crate) use self::ranking::{NodeRanking, has_expired};
+pub use self::ranking::{NodeRanking, has_expired};
 
 #[cfg(test)]
 mod tests;

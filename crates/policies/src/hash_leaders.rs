@@ -3,12 +3,11 @@
 use std::sync::Arc;
 
 use lws_api::names::label;
-
-use crate::model::Pod;
+use lws_model::Pod;
 
 /// The lifecycle state of a leader pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum LeaderState {
+pub enum LeaderState {
     /// The group may not restart again, for example after `maxGroupRestarts`. A finalizer keeps the
     /// leader pod, which still counts toward `spec.replicas`.
     Exhausted,
@@ -23,7 +22,8 @@ pub(super) enum LeaderState {
 }
 
 impl LeaderState {
-    pub(super) fn from_pod(leader: &Pod) -> Self {
+    /// Classifies a leader.
+    pub fn from_pod(leader: &Pod) -> Self {
         if leader.is_exhausted() {
             Self::Exhausted
         } else if leader.meta.is_terminating() {
@@ -36,26 +36,30 @@ impl LeaderState {
     }
 
     /// Returns whether the leader is *live*: its group is running or is expected to run.
-    pub(super) fn is_live(self) -> bool {
+    pub fn is_live(self) -> bool {
         matches!(self, Self::Gated | Self::Admitted)
     }
 
     /// Returns whether the group still uses its restart count. Once the leader is terminating, a
     /// replacement can inherit the count.
-    pub(super) fn owns_restart_count(self) -> bool {
+    pub fn owns_restart_count(self) -> bool {
         self != Self::Terminating
     }
 }
 
 /// Numbers of leaders by state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
-pub(super) struct LeaderCounts {
+pub struct LeaderCounts {
+    /// Leaders in the state [`LeaderState::Exhausted`].
     pub exhausted: usize,
+    /// Leaders in the state [`LeaderState::Gated`].
     pub gated: usize,
+    /// Leaders in the state [`LeaderState::Admitted`].
     pub admitted: usize,
 }
 
 impl LeaderCounts {
+    /// Counts one more leader, unless it is terminating.
     pub fn add(&mut self, state: LeaderState) {
         match state {
             LeaderState::Exhausted => self.exhausted += 1,
@@ -65,6 +69,7 @@ impl LeaderCounts {
         }
     }
 
+    /// Counts `leaders`.
     pub fn from_leaders<'a>(leaders: impl Iterator<Item = &'a Arc<Pod>>) -> Self {
         let mut leader_counts = Self::default();
         for leader in leaders {
@@ -81,7 +86,8 @@ impl LeaderCounts {
     }
 }
 
-pub(super) fn in_revision<'a>(
+/// Lists the `leaders` that have `revision`.
+pub fn in_revision<'a>(
     leaders: &'a [Arc<Pod>],
     revision: &str,
 ) -> impl Iterator<Item = &'a Arc<Pod>> {
@@ -91,13 +97,13 @@ pub(super) fn in_revision<'a>(
 }
 
 /// Returns a sort key that puts older leaders first. The name breaks ties within a second.
-pub(super) fn age(leader: &Pod) -> impl Ord {
+pub fn age(leader: &Pod) -> impl Ord {
     (leader.meta.creation_timestamp, leader.key().clone())
 }
 
 /// Identifies a leader's ReplicaSet by revision and pod template hash. A revision can have several
 /// ReplicaSets, for example after `kubectl rollout restart`.
-pub(super) fn replica_set_key(leader: &Pod) -> (&str, &str) {
+pub fn replica_set_key(leader: &Pod) -> (&str, &str) {
     (
         leader.meta.label(label::REVISION),
         leader.meta.label(label::POD_TEMPLATE_HASH),
@@ -110,7 +116,7 @@ pub(super) fn replica_set_key(leader: &Pod) -> (&str, &str) {
 /// Starting and running leaders fill the replicas first, unless they have a scheduling gate.
 /// Exhausted leaders fill the rest, oldest first.
 // Test: `scale_down_removes_the_newest_exhausted_leaders`.
-pub(super) fn is_surplus(leaders: &[Arc<Pod>], exhausted_leader: &Pod, replicas: usize) -> bool {
+pub fn is_surplus(leaders: &[Arc<Pod>], exhausted_leader: &Pod, replicas: usize) -> bool {
     let siblings = || {
         leaders
             .iter()
@@ -130,7 +136,7 @@ pub(super) fn is_surplus(leaders: &[Arc<Pod>], exhausted_leader: &Pod, replicas:
 /// Returns whether a newer ReplicaSet of the same revision has replaced an exhausted leader, for
 /// example after `kubectl rollout restart`.
 // Test: `exhausted_group_is_finalized_after_a_restart_of_the_deployment`.
-pub(super) fn is_replaced(leaders: &[Arc<Pod>], exhausted_leader: &Pod) -> bool {
+pub fn is_replaced(leaders: &[Arc<Pod>], exhausted_leader: &Pod) -> bool {
     let replaces = |leader: &Arc<Pod>| {
         let (revision, template) = replica_set_key(leader);
         let (own_revision, own_template) = replica_set_key(exhausted_leader);

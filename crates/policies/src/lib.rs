@@ -1,15 +1,22 @@
-//! The opt-in policies that lws adds to upstream's API.
+//! The rules that several controllers and webhooks share.
 //!
-//! | Module | Spec field | Decides |
+//! | Module | Decides | Applies |
 //! |---|---|---|
-//! | [`capacity`] | `capacityPolicy` | Which groups lack nodes or quota, and which have to release them |
-//! | [`faulty_nodes`] | `capacityPolicy.avoidNodes` | Which nodes new pods avoid after failures |
-//! | [`disruption`] | `disruptionPolicy` | When a group may be evicted, and which budget protects it |
+//! | [`removal`] | How a group is deleted, for each reason | Always |
+//! | [`claim_retention`] | Which volume claims are deleted with a set or a group | Always |
+//! | [`hash_leaders`] | Which leaders a ReplicaSet no longer needs | With Hash identity |
+//! | [`capacity`] | Which groups lack nodes or quota, and which must release them | With `capacityPolicy`, or in a rollout |
+//! | [`faulty_nodes`] | Which nodes new pods avoid after failures | With `capacityPolicy.avoidNodes` |
+//! | [`disruption`] | When a group may be evicted, and which budget protects it | With `disruptionPolicy` |
 //!
-//! The controllers and the webhooks act on these decisions. `failurePolicy` has no module here,
-//! because it extends the decision of the [group controller](crate::controllers::group).
-//! `ARCHITECTURE.md` lists the places where each policy attaches.
+//! A rule that only one controller needs stays in that controller. For example, `failurePolicy` is in
+//! `lws-group`. `ARCHITECTURE.md` lists the places where each policy attaches.
+
+#![deny(missing_docs)]
 
 pub mod capacity;
+pub mod claim_retention;
 pub mod disruption;
 pub mod faulty_nodes;
+pub mod hash_leaders;
+pub mod removal;

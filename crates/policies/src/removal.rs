@@ -21,23 +21,22 @@ use std::sync::Arc;
 
 use lws_api::failure::FailureAction;
 use lws_api::names::label;
-use strum::IntoEnumIterator;
-
-use crate::model::{
+use lws_model::{
     FailureKind, Kind, Lws, NodeState, ObjectKey, Pod, PodFailureCause, StatefulSet, Target,
 };
-use crate::plan::events::{Action, Event};
-use crate::plan::ownership::check_owner;
-use crate::plan::scheduling_gate::WAITING;
-use crate::plan::{
+use lws_plan::events::{Action, Event};
+use lws_plan::ownership::check_owner;
+use lws_plan::scheduling_gate::WAITING;
+use lws_plan::{
     Intent, Intervention, Precondition, Propagation, Reason, RecordedFailure, Requirement, Step,
     Subresource,
 };
+use strum::IntoEnumIterator;
 
 /// A reason to delete a leader pod. Only `PodFailed` can count against `maxGroupRestarts`.
 /// `group::verdict` makes the decision, unless the variant names another module.
 #[derive(Clone, Debug)]
-pub(super) enum Removal<'a> {
+pub enum Removal<'a> {
     /// A pod crashed, was deleted or missed a deadline.
     PodFailed(PodFailureCause),
     /// A worker was evicted and replaced, and the group is serving again. The leader is evicted
@@ -57,7 +56,7 @@ pub(super) enum Removal<'a> {
     /// The group is only partially scheduled, and `status.reclaims` selects it to free its
     /// capacity.
     Reclaim(UnscheduledPart<'a>, ReclaimPurpose<'a>),
-    /// The group [cannot serve](crate::policies::capacity::cannot_serve), and `status.reclaims`
+    /// The group [cannot serve](crate::capacity::cannot_serve), and `status.reclaims`
     /// selects it to free its capacity for another revision.
     ReclaimNonServing {
         /// An unready pod of the group. If only another role of the DisaggregatedSet keeps the
@@ -91,7 +90,7 @@ pub(super) enum Removal<'a> {
 
 /// The part of a partially scheduled group that lacks nodes or quota.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum UnscheduledPart<'a> {
+pub enum UnscheduledPart<'a> {
     /// This pod is unschedulable, or its ResourceClaim has not been created.
     Pod(&'a Pod),
     /// A quota rejects a pod of this StatefulSet.
@@ -100,7 +99,7 @@ pub(super) enum UnscheduledPart<'a> {
 
 /// Why a partially scheduled group is deleted to reclaim its capacity.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum ReclaimPurpose<'a> {
+pub enum ReclaimPurpose<'a> {
     /// Another group can use the capacity. The field is the name of that group's leader.
     Competitor(&'a str),
     /// The group should try another topology domain (such as a rack), because it must fit into one
@@ -560,7 +559,7 @@ impl Guard<'_> {
 }
 
 /// Builds the step that asks the API server whether a node is still in the cached `state`.
-pub(super) fn verify_node(name: &str, state: NodeState) -> Step {
+pub fn verify_node(name: &str, state: NodeState) -> Step {
     let node = Target::new(Kind::Node, ObjectKey::new("", name));
     Step::new(
         Reason::Removal("node_lost"),
@@ -572,7 +571,7 @@ pub(super) fn verify_node(name: &str, state: NodeState) -> Step {
 /// that only the policy justifies. If the check fails, the watch event for the new policy triggers
 /// another reconcile.
 // Tests: `action_of_an_outdated_rule_is_not_recorded`, `outdated_policy_force_deletes_no_pod`.
-pub(super) fn verify_failure_policy(lws: &Lws) -> Step {
+pub fn verify_failure_policy(lws: &Lws) -> Step {
     let requirement = Requirement::FailurePolicy {
         generation: lws.meta.generation,
         policy: lws.spec.failure_policy.clone().map(Box::new),

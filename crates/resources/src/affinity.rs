@@ -7,12 +7,12 @@ use lws_api::disaggregatedset::{DisaggregatedSetSpec, PlacementType};
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::{annotation, ds_label, label};
 use lws_api::template::PodTemplate;
+use lws_model::json::{list_at, str_at};
+use lws_model::{Lws, MemberLabels, Pod, PodSelector, state};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::to_json;
-use crate::model::json::{list_at, str_at};
-use crate::model::{Lws, MemberLabels, Pod, PodSelector, state};
 
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
 
@@ -98,7 +98,7 @@ pub fn leader_topology(spec: &LeaderWorkerSetSpec) -> Option<String> {
 /// That is the key of exclusive placement, or of a required pod affinity to the group's own pods.
 /// An affinity that also selects other pods, such as those of a slice, does not count. It would
 /// bring the new group back to the same domain.
-pub(crate) fn colocation_topology(lws: &Lws, leader: &Pod) -> Option<String> {
+pub fn colocation_topology(lws: &Lws, leader: &Pod) -> Option<String> {
     if let Some(key) = state::exclusive_topology(&leader.meta) {
         return Some(key.to_owned());
     }
@@ -118,7 +118,7 @@ pub(crate) fn colocation_topology(lws: &Lws, leader: &Pod) -> Option<String> {
 
 /// Returns whether a required pod affinity, such as that of a DisaggregatedSet's slice, forces all
 /// groups of `lws` into the same topology domain.
-pub(crate) fn ties_groups(lws: &Lws) -> bool {
+pub fn ties_groups(lws: &Lws) -> bool {
     let (templates, labels) = (&lws.spec.leader_worker_template, MemberLabels::of(lws));
     let has_tie = |template: &PodTemplate, is_leader: bool| {
         affinity_terms(template).into_iter().flatten().any(|term| {

@@ -8,6 +8,7 @@ use lws_api::leaderworkerset::{
 };
 use lws_api::names::ds_label;
 use lws_api::template::PodTemplate;
+use lws_model::{ComputeDomain, Ds, Kind, Lws, state};
 use serde_json::{Value, json};
 
 use super::affinity::SliceAffinity;
@@ -15,7 +16,6 @@ use super::compute_domain::add_claim;
 use super::{
     StringMap, custom_resource, int32, non_default_fields, owned_metadata, spec_patch, string_map,
 };
-use crate::model::{ComputeDomain, Ds, Kind, Lws, state};
 
 /// The label that selects the pods of one role in one slice, across revisions. lws adds it unless
 /// the user has set it.
@@ -87,7 +87,7 @@ pub fn child_lws(child: &ChildLws<'_>) -> Value {
 impl ChildLws<'_> {
     /// Returns the child LeaderWorkerSet in the form that the cache uses, as the input of a dry
     /// run.
-    pub(crate) fn to_lws(self) -> Lws {
+    pub fn to_lws(self) -> Lws {
         Lws::from(LeaderWorkerSet {
             metadata: self.metadata(),
             spec: self.spec_with_replicas(),
@@ -199,8 +199,9 @@ fn rolling_update(limits: ChildLimits, partition: Option<i32>) -> RollingUpdateC
 
 #[cfg(test)]
 mod tests {
+    use lws_fixtures::disaggregated_set;
+
     use super::*;
-    use crate::testing::disaggregated_set;
 
     fn built(patch: Value) -> Value {
         let mut role = json!({"name": "prefill", "spec": {"replicas": 4, "leaderWorkerTemplate": {

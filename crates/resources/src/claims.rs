@@ -5,7 +5,7 @@ use lws_api::leaderworkerset::LeaderWorkerTemplate;
 use serde_json::{Value, json};
 
 use super::{set_spec_field, to_json};
-use crate::revision::{normalize, without_nulls};
+use crate::templates::{normalize, without_nulls};
 
 /// Adds the user's claim templates, if there are any, to a serialized StatefulSet.
 pub(super) fn add_claims(sts: &mut Value, template: &LeaderWorkerTemplate, namespace: &str) {
@@ -24,7 +24,7 @@ pub(super) fn add_claims(sts: &mut Value, template: &LeaderWorkerTemplate, names
 ///
 /// With `Delete`, a group would lose its volumes whenever it is recreated, because that deletes its
 /// worker StatefulSet. The LeaderWorkerSet controller enforces the user's policy instead.
-pub(crate) fn retain_always() -> Value {
+pub fn retain_always() -> Value {
     to_json(StsRetentionPolicy {
         when_deleted: Some("Retain".to_owned()),
         when_scaled: Some("Retain".to_owned()),
@@ -33,7 +33,7 @@ pub(crate) fn retain_always() -> Value {
 
 /// Normalizes volume claim templates for comparison. Labels and API server defaults are ignored,
 /// and equivalent values such as `1Gi` and `1024Mi` become equal.
-pub(crate) fn normalized(templates: impl IntoIterator<Item = Value>) -> Value {
+pub fn normalized(templates: impl IntoIterator<Item = Value>) -> Value {
     let defaulted = templates.into_iter().map(|template| {
         let mut claim = json!({"spec": {"volumeMode": "Filesystem"}});
         json_patch::merge(&mut claim, &claim_template(&template, ""));

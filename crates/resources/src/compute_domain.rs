@@ -9,12 +9,12 @@ use lws_api::names::{
     COMPUTE_DOMAIN_CLAIM, COMPUTE_DOMAIN_FINALIZER, GPU_RESOURCE, annotation, label,
 };
 use lws_api::template::ContainerRef;
+use lws_model::json::{list_at, list_at_mut};
+use lws_model::state::Annotated;
+use lws_model::{ComputeDomain, Kind, Meta, ObjectKey, Uid, is_positive};
 use serde_json::{Value, json};
 
 use super::{custom_resource, string_map};
-use crate::model::json::{list_at, list_at_mut};
-use crate::model::state::Annotated;
-use crate::model::{ComputeDomain, Kind, Meta, ObjectKey, Uid, is_positive};
 
 const CONTAINERS: &str = "/spec/containers";
 const INIT_CONTAINERS: &str = "/spec/initContainers";
@@ -24,12 +24,7 @@ const INIT_CONTAINERS: &str = "/spec/initContainers";
 ///
 /// The ComputeDomain has no owner reference. Otherwise the garbage collector would delete it with
 /// the set, and the driver would disconnect pods that are still finishing requests.
-pub(crate) fn compute_domain(
-    key: &ObjectKey,
-    owner: &Uid,
-    source: &Meta,
-    inherited: [&str; 3],
-) -> Value {
+pub fn compute_domain(key: &ObjectKey, owner: &Uid, source: &Meta, inherited: [&str; 3]) -> Value {
     let mut labels = string_map(inherited.map(|name| (name, source.label(name))));
     labels.insert(label::COMPUTE_DOMAIN_OWNER.to_owned(), owner.to_string());
     let metadata = ObjectMeta {
@@ -46,7 +41,7 @@ pub(crate) fn compute_domain(
 
 /// Returns whether any container of a group would join a ComputeDomain. If none would, the group
 /// gets no ComputeDomain.
-pub(crate) fn needs_domain(group: &LeaderWorkerTemplate) -> bool {
+pub fn needs_domain(group: &LeaderWorkerTemplate) -> bool {
     let mut templates = group.leader_template.iter().chain([&group.worker_template]);
     templates.any(|template| !channel_containers(&template.to_value()).is_empty())
 }
@@ -54,7 +49,7 @@ pub(crate) fn needs_domain(group: &LeaderWorkerTemplate) -> bool {
 /// Adds the claim for the ComputeDomain `domain` to a pod or template, and to its
 /// [`channel_containers`]. It replaces a claim for any other domain. If no container needs the
 /// claim, none is added, so that the pod needs no GPU node.
-pub(crate) fn add_claim(pod: &mut Value, domain: &str) {
+pub fn add_claim(pod: &mut Value, domain: &str) {
     let names = channel_containers(pod);
     if names.is_empty() {
         return;
@@ -74,7 +69,7 @@ pub(crate) fn add_claim(pod: &mut Value, domain: &str) {
 
 /// Removes the ComputeDomain claim from a pod or template and its containers. An empty `resources`
 /// field may remain.
-pub(crate) fn remove_claim(pod: &mut Value) {
+pub fn remove_claim(pod: &mut Value) {
     set_channel(pod.get_mut("spec"), "resourceClaims", None);
     for list in [CONTAINERS, INIT_CONTAINERS] {
         for container in list_at_mut(pod, list) {
@@ -85,7 +80,7 @@ pub(crate) fn remove_claim(pod: &mut Value) {
 
 /// Returns the names of the containers that join the ComputeDomain. They are those in the
 /// annotation `compute-domain-containers`, or else those that request GPUs.
-pub(crate) fn channel_containers(pod: &Value) -> BTreeSet<String> {
+pub fn channel_containers(pod: &Value) -> BTreeSet<String> {
     let listed: Option<BTreeSet<&str>> = listed_containers(pod).map(BTreeSet::from_iter);
     long_running_containers(pod)
         .filter(|container| match &listed {
@@ -97,14 +92,14 @@ pub(crate) fn channel_containers(pod: &Value) -> BTreeSet<String> {
 }
 
 /// Returns the names in the annotation `compute-domain-containers`, if it is set.
-pub(crate) fn listed_containers(pod: &Value) -> Option<Vec<&str>> {
+pub fn listed_containers(pod: &Value) -> Option<Vec<&str>> {
     let list = pod.get_annotation(annotation::COMPUTE_DOMAIN_CONTAINERS)?;
     Some(list.split(',').map(str::trim).collect())
 }
 
 /// Iterates over the regular containers and the sidecars. Other init containers never join a
 /// ComputeDomain.
-pub(crate) fn long_running_containers(pod: &Value) -> impl Iterator<Item = ContainerRef<'_>> {
+pub fn long_running_containers(pod: &Value) -> impl Iterator<Item = ContainerRef<'_>> {
     let sidecars = list_at(pod, INIT_CONTAINERS)
         .iter()
         .filter(|init| init.get("restartPolicy").and_then(Value::as_str) == Some("Always"));
@@ -146,8 +141,9 @@ fn set_channel(parent: Option<&mut Value>, list: &str, channel: Option<Value>) {
 
 #[cfg(test)]
 mod tests {
+    use lws_fixtures::{annotated, merged};
+
     use super::*;
-    use crate::testing::{annotated, merged};
 
     fn pod() -> Value {
         let gpus = |kind: &str, amount: Value| json!({kind: {GPU_RESOURCE: amount}});

@@ -4,20 +4,22 @@ use k8s_openapi::api::apps::v1::ControllerRevision;
 use k8s_openapi::apimachinery::pkg::runtime::RawExtension;
 use lws_api::disaggregatedset::Role;
 use lws_api::names::{annotation, ds_label, label};
+use lws_model::{Ds, Kind, state};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 use super::{owned_metadata, string_map, to_json};
-use crate::model::{Ds, Kind, state};
 
 /// The inputs of a ControllerRevision.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct DsRevision<'a> {
+pub struct DsRevision<'a> {
     /// The revision label of the roles' LeaderWorkerSets.
     pub revision: &'a str,
     /// The hash of the roles.
     pub hash: &'a str,
+    /// The `revision` field, which orders the history.
     pub number: i64,
+    /// The value of the annotation `kubernetes.io/change-cause`.
     pub change_cause: Option<&'a str>,
     /// The `data` field, which stores the roles. [`data`] builds it.
     pub data: &'a Value,
@@ -53,16 +55,16 @@ impl DsRevision<'_> {
 }
 
 /// Returns the name of the ControllerRevision for the roles with `hash`.
-pub(crate) fn name(ds: &Ds, hash: &str) -> String {
+pub fn name(ds: &Ds, hash: &str) -> String {
     format!("{}-{hash}", ds.key().name)
 }
 
 /// Returns the `data` field that stores `roles`.
-pub(crate) fn data(roles: &[Role]) -> Value {
+pub fn data(roles: &[Role]) -> Value {
     json!({"spec": {"roles": roles}})
 }
 
 /// Decodes the roles from the `data` field of a ControllerRevision.
-pub(crate) fn roles(data: &Value) -> serde_json::Result<Vec<Role>> {
+pub fn roles(data: &Value) -> serde_json::Result<Vec<Role>> {
     Vec::deserialize(data.pointer("/spec/roles").unwrap_or(&Value::Null))
 }

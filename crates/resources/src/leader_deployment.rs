@@ -5,12 +5,12 @@ use k8s_openapi::api::apps::v1::{
 };
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use lws_api::names::annotation::DELEGATION;
+use lws_model::{IntOrPercent, Lws, Meta, state};
+use lws_plan::ownership::leader_selector;
 use serde_json::{Value, json};
 
 use super::leader_template::{LeaderTemplate, readiness_gates};
 use super::{group_size, int32, match_labels, set_spec_field, to_json};
-use crate::model::{IntOrPercent, Lws, Meta, state};
-use crate::plan::ownership::leader_selector;
 
 /// Annotations with this prefix belong to the Deployment controller.
 const DEPLOYMENT_PREFIX: &str = "deployment.kubernetes.io/";
@@ -91,7 +91,7 @@ fn is_read_by_kubernetes(key: &str) -> bool {
 /// `desired`. Kubernetes 1.38 rejects an update that removes them, and an existing Deployment may
 /// have inherited them from its LeaderWorkerSet.
 // Test: `deployment_keeps_only_the_delegation_annotations_that_it_has`.
-pub(crate) fn keep_delegation(stored: &Meta, desired: &mut Value) {
+pub fn keep_delegation(stored: &Meta, desired: &mut Value) {
     for key in DELEGATION {
         if let Some(value) = stored.annotations.get(key) {
             json_patch::merge(desired, &json!({"metadata": {"annotations": {key: value}}}));
@@ -138,9 +138,9 @@ pub fn template(leaders: &LeaderTemplate<'_>) -> Value {
 mod tests {
     use lws_api::names::GROUP_READY;
     use lws_api::names::annotation;
+    use lws_fixtures::demo_with;
 
     use super::*;
-    use crate::testing::demo_with;
 
     fn built(mut patch: Value) -> Value {
         patch["spec"]["groupIdentity"] = json!("Hash");

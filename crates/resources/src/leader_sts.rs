@@ -4,12 +4,12 @@ use k8s_openapi::api::apps::v1::{
     RollingUpdateStatefulSetStrategy, StatefulSet, StatefulSetSpec, StatefulSetUpdateStrategy,
 };
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use lws_plan::ownership::leader_selector;
 use serde_json::{Value, json};
 
 use super::claims::add_claims;
 use super::leader_template::LeaderTemplate;
 use super::{int32, match_labels, set_spec_field, to_json};
-use crate::plan::ownership::leader_selector;
 
 /// The inputs of the leader StatefulSet.
 #[derive(Clone, Copy, Debug)]
@@ -70,7 +70,7 @@ pub fn leader_sts(input: &LeaderSts<'_>) -> Value {
 }
 
 /// Builds the merge patch that sets the update strategy `OnDelete`.
-pub(crate) fn on_delete_patch() -> Value {
+pub fn on_delete_patch() -> Value {
     json!({"spec": {"updateStrategy": {"type": "OnDelete", "rollingUpdate": null}}})
 }
 

@@ -5,12 +5,12 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use lws_api::leaderworkerset::SubdomainPolicy;
 use lws_api::names::{GROUP_READY, label, role};
 use lws_api::template::PodTemplate;
+use lws_model::{Kind, Lws, PodGroupRef, state};
 use serde_json::Value;
 
 use super::pod_template::TemplatePatch;
 use super::{inherit, lws_labels, owned_metadata, string_map, to_json};
-use crate::model::{Kind, Lws, PodGroupRef, state};
-use crate::revision::without_nulls;
+use crate::templates::without_nulls;
 
 /// The inputs of the leader pod template.
 #[derive(Clone, Copy, Debug)]

@@ -3,12 +3,17 @@
 //! Objects are built from typed structs and returned as JSON. The user's pod and claim templates
 //! stay raw JSON, to preserve fields that are newer than `k8s-openapi`. Builders never fail: a
 //! malformed template results in an object that the API server rejects with its own error.
+//!
+//! What an object contains belongs here, and so does its revision: [`templates`] hashes and compares
+//! templates. Whether and when the object is written does not.
+
+#![deny(missing_docs)]
 
 pub mod affinity;
 pub mod child_lws;
 pub mod claims;
-pub(crate) mod compute_domain;
-pub(crate) mod ds_revision;
+pub mod compute_domain;
+pub mod ds_revision;
 pub mod leader_deployment;
 pub mod leader_sts;
 pub mod leader_template;
@@ -17,6 +22,8 @@ pub mod requests;
 pub mod revision;
 pub mod role_scaler;
 pub mod service;
+pub mod stored_revisions;
+pub mod templates;
 pub mod worker_sts;
 
 use std::collections::BTreeMap;
@@ -24,14 +31,13 @@ use std::collections::BTreeMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::{annotation, label};
+use lws_model::{CompactMap, Kind, Lws, Meta, is_tool_key};
+use lws_plan::ownership::controller_reference;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
-use crate::model::{CompactMap, Kind, Lws, Meta, is_tool_key};
-use crate::plan::ownership::controller_reference;
-
 /// Labels, annotations or an equality selector.
-pub(crate) type StringMap = BTreeMap<String, String>;
+pub type StringMap = BTreeMap<String, String>;
 
 /// Returns the number of pods per group, including the leader. It is at least 1.
 pub fn group_size(spec: &LeaderWorkerSetSpec) -> u32 {
@@ -39,7 +45,7 @@ pub fn group_size(spec: &LeaderWorkerSetSpec) -> u32 {
 }
 
 /// Serializes the top-level fields that differ from `T::default()`, for use in a patch.
-pub(crate) fn non_default_fields<T: Serialize + Default>(value: &T) -> Map<String, Value> {
+pub fn non_default_fields<T: Serialize + Default>(value: &T) -> Map<String, Value> {
     let Value::Object(mut fields) = to_json(value) else {
         return Map::new();
     };
@@ -49,17 +55,17 @@ pub(crate) fn non_default_fields<T: Serialize + Default>(value: &T) -> Map<Strin
 }
 
 /// Builds the merge patch that sets the non-default fields of `spec`.
-pub(crate) fn spec_patch<T: Serialize + Default>(spec: &T) -> Value {
+pub fn spec_patch<T: Serialize + Default>(spec: &T) -> Value {
     json!({"spec": non_default_fields(spec)})
 }
 
 /// Serializes an API type. This cannot fail, because all map keys in API types are strings.
-pub(crate) fn to_json(value: impl Serialize) -> Value {
+pub fn to_json(value: impl Serialize) -> Value {
     serde_json::to_value(value).unwrap_or_default()
 }
 
 /// Builds a custom resource from its metadata and spec.
-pub(crate) fn custom_resource(kind: Kind, metadata: ObjectMeta, spec: impl Serialize) -> Value {
+pub fn custom_resource(kind: Kind, metadata: ObjectMeta, spec: impl Serialize) -> Value {
     #[derive(Serialize)]
     #[serde(rename_all = "camelCase")]
     struct Manifest<S> {
@@ -84,12 +90,7 @@ fn set_spec_field(object: &mut Value, name: &str, value: Value) {
 }
 
 /// Builds the metadata of an object that `owner` controls, in the owner's namespace.
-pub(crate) fn owned_metadata(
-    name: &str,
-    labels: StringMap,
-    owner_kind: Kind,
-    owner: &Meta,
-) -> ObjectMeta {
+pub fn owned_metadata(name: &str, labels: StringMap, owner_kind: Kind, owner: &Meta) -> ObjectMeta {
     ObjectMeta {
         name: Some(name.to_owned()),
         namespace: Some(owner.key.namespace.to_string()),
@@ -112,21 +113,21 @@ fn inherit(source: &CompactMap, own: StringMap) -> StringMap {
 }
 
 /// Returns the label that names the LeaderWorkerSet, together with `others`.
-pub(crate) fn lws_labels(lws: &Lws, others: &[(&str, &str)]) -> StringMap {
+pub fn lws_labels(lws: &Lws, others: &[(&str, &str)]) -> StringMap {
     let name = (label::NAME, &*lws.key().name);
     string_map(others.iter().copied().chain([name]))
 }
 
-pub(crate) fn string_map(
-    pairs: impl IntoIterator<Item = (impl ToString, impl ToString)>,
-) -> StringMap {
+/// Collects labels or annotations.
+pub fn string_map(pairs: impl IntoIterator<Item = (impl ToString, impl ToString)>) -> StringMap {
     pairs
         .into_iter()
         .map(|(key, value)| (key.to_string(), value.to_string()))
         .collect()
 }
 
-pub(crate) fn match_labels(labels: StringMap) -> LabelSelector {
+/// Builds a selector for objects that have all `labels`.
+pub fn match_labels(labels: StringMap) -> LabelSelector {
     LabelSelector {
         match_labels: Some(labels),
         match_expressions: None,
@@ -134,7 +135,7 @@ pub(crate) fn match_labels(labels: StringMap) -> LabelSelector {
 }
 
 /// Converts a count to the API's `int32`, saturating on overflow.
-pub(crate) fn int32(count: u32) -> i32 {
+pub fn int32(count: u32) -> i32 {
     i32::try_from(count).unwrap_or(i32::MAX)
 }
 

@@ -2,13 +2,13 @@
 
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::template::PodTemplate;
+use lws_model::json::{CONTAINER_LISTS, list_at_mut};
+use lws_model::{PodGroupRef, state};
 use serde::Serialize;
 use serde_json::Value;
 
 use super::{StringMap, group_size, non_default_fields};
-use crate::model::json::{CONTAINER_LISTS, list_at_mut};
-use crate::model::{PodGroupRef, state};
-use crate::revision::without_nulls;
+use crate::templates::without_nulls;
 
 /// A merge patch for a pod template.
 #[derive(Debug, Default, Serialize)]

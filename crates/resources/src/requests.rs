@@ -4,17 +4,17 @@ use std::collections::BTreeMap;
 
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::template::PodTemplate;
+use lws_model::Quantity;
 use serde::Serialize;
 use serde_json::Value;
 
 use super::group_size;
-use crate::model::Quantity;
 
 /// The maximum number of different extended resources that are read from a pod template.
 const MAX_DEVICE_KINDS: usize = 8;
 /// The resource name under which [`devices`] reports that a pod has claims from
 /// ResourceClaimTemplates.
-pub(crate) const CLAIMED_DEVICES: &str = "resourceClaims";
+pub const CLAIMED_DEVICES: &str = "resourceClaims";
 
 /// Returns the extended resources that a pod from `template` requests, with their amounts.
 ///
@@ -22,7 +22,7 @@ pub(crate) const CLAIMED_DEVICES: &str = "resourceClaims";
 /// [`CLAIMED_DEVICES`]. lws cannot tell which devices they request: it does not read
 /// ResourceClaimTemplates, and their names differ between Helm releases.
 // Test: `claim_templates_of_any_name_are_one_resource`.
-pub(crate) fn devices(template: &PodTemplate) -> BTreeMap<String, u64> {
+pub fn devices(template: &PodTemplate) -> BTreeMap<String, u64> {
     let requests = Requests::for_pod(template);
     let extended = requests.extended().take(MAX_DEVICE_KINDS);
     let mut devices = BTreeMap::from_iter(extended.map(|(name, amount)| (name.to_owned(), amount)));

@@ -7,13 +7,13 @@ use k8s_openapi::api::apps::v1::ControllerRevision;
 use k8s_openapi::apimachinery::pkg::runtime::RawExtension;
 use lws_api::leaderworkerset::{LeaderWorkerSetSpec, LeaderWorkerTemplate, NetworkConfig};
 use lws_api::names::{annotation, label};
+use lws_model::identity::safe_digits;
+use lws_model::{Kind, Lws, decode, state};
 use serde_json::{Value, json};
 
 use super::{lws_labels, owned_metadata, string_map, to_json};
-use crate::model::identity::safe_digits;
-use crate::model::{Kind, Lws, decode, state};
-use crate::revision::fnv::fnv_1;
-use crate::revision::go_json;
+use crate::templates::fnv::fnv_1;
+use crate::templates::go_json;
 
 /// The maximum length of the set's name within a revision's name. The hash and the revision number
 /// must also fit in 253 characters.

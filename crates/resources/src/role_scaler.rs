@@ -3,10 +3,10 @@
 
 use lws_api::names::ds_label;
 use lws_api::rolescaler::DisaggregatedSetRoleScalerSpec;
+use lws_model::{Ds, Kind};
 use serde_json::Value;
 
 use super::{custom_resource, int32, owned_metadata, string_map};
-use crate::model::{Ds, Kind};
 
 /// Returns the name of the scaler of a role or sub-role.
 pub fn name(ds: &str, role: &str, sub_role: Option<&str>) -> String {
@@ -32,10 +32,10 @@ pub fn role_scaler(ds: &Ds, role: &str, sub_role: Option<&str>, replicas: u32) -
 
 #[cfg(test)]
 mod tests {
+    use lws_fixtures::disaggregated_set;
     use serde_json::json;
 
     use super::*;
-    use crate::testing::disaggregated_set;
 
     #[test]
     fn builds_role_scaler() {

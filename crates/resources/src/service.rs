@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use k8s_openapi::api::core::v1 as api;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::label;
+use lws_model::{Kind, Lws, Meta, Pod, Service};
 use serde_json::{Value, json};
 
 use super::{StringMap, group_size, lws_labels, owned_metadata, string_map, to_json};
-use crate::model::{Kind, Lws, Meta, Pod, Service};
 
 /// The label by which a Service selects one pod of a StatefulSet.
 const POD_NAME_LABEL: &str = "statefulset.kubernetes.io/pod-name";
@@ -52,7 +52,7 @@ fn service(lws: &Lws, name: &str, selector: StringMap, owner_kind: Kind, owner: 
 
 /// The reason of the event which warns that workers cannot resolve their leader through another
 /// tool's Service.
-pub(crate) const SERVICE_UNUSABLE: &str = "ServiceUnusable";
+pub const SERVICE_UNUSABLE: &str = "ServiceUnusable";
 
 /// Returns a warning if workers cannot resolve their leader through `service`, which another tool
 /// created. Returns `None` if they can, or if the set has no workers.

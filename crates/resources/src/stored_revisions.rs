@@ -7,10 +7,9 @@ use lws_api::leaderworkerset::{LeaderWorkerSetSpec, LeaderWorkerTemplate, Networ
 use lws_api::names::annotation;
 use lws_api::placement::GroupPlacement;
 use lws_api::template::PodTemplate;
+use lws_model::{CompactMap, Lws, Revision, Uid, state};
 use serde::Deserialize;
 use serde_json::value::RawValue;
-
-use crate::model::{CompactMap, Lws, Revision, Uid, state};
 
 /// The `data` of a revision, with its large fields still undecoded.
 #[derive(Default, Deserialize)]
@@ -47,7 +46,7 @@ struct StoredTemplates {
 
 /// Returns the newest ControllerRevision with the revision hash `key` that the LeaderWorkerSet
 /// controls or can adopt.
-pub(super) fn by_key<'a>(
+pub fn by_key<'a>(
     revisions: impl IntoIterator<Item = &'a Arc<Revision>>,
     lws_uid: &Uid,
     key: &str,
@@ -65,7 +64,7 @@ pub(super) fn by_key<'a>(
 /// A StatefulSet deleted with `--cascade=orphan` leaves its own revisions behind, with the same
 /// labels. They are recognized by their missing `leaderWorkerTemplate`.
 // Test: `orphaned_stateful_set_revisions_are_ignored`.
-pub(super) fn eligible<'a>(
+pub fn eligible<'a>(
     revisions: impl IntoIterator<Item = &'a Arc<Revision>>,
     lws_uid: &Uid,
 ) -> impl Iterator<Item = &'a Arc<Revision>> {
@@ -83,7 +82,7 @@ pub(super) fn eligible<'a>(
 ///
 /// # Errors
 /// Fails if the revision has no template or cannot be decoded.
-pub(super) fn restore(lws: &Lws, revision: &Revision) -> Result<LeaderWorkerSetSpec, RestoreError> {
+pub fn restore(lws: &Lws, revision: &Revision) -> Result<LeaderWorkerSetSpec, RestoreError> {
     let name = || revision.meta.key.name.to_string();
     let unreadable = |source| RestoreError::Unreadable {
         name: name(),
@@ -120,7 +119,7 @@ pub(super) fn restore(lws: &Lws, revision: &Revision) -> Result<LeaderWorkerSetS
 /// migrating from upstream restarts no pods. If `leader` is `None`, the policy in the current spec
 /// is assumed.
 // Test: `revision_without_recorded_placement_is_compared_by_its_leaders`.
-pub(super) fn placement_of(
+pub fn placement_of(
     lws: &Lws,
     revision: &Revision,
     leader: Option<&CompactMap>,
@@ -156,7 +155,7 @@ pub(super) fn placement_of(
 
 /// A failure to decode the data of a ControllerRevision.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum RestoreError {
+pub enum RestoreError {
     /// The data has no `spec.leaderWorkerTemplate`.
     #[error("revision {name} stores no template")]
     NoTemplate {

@@ -5,12 +5,12 @@
 //! therefore have different hashes, so both controllers compare the templates before they start a
 //! rollout.
 
-pub(crate) mod ds_hash;
-pub(crate) mod fnv;
-pub(crate) mod go_json;
+pub mod ds_hash;
+pub mod fnv;
+pub mod go_json;
 mod normalize;
 mod schema_defaults;
-pub(crate) mod upstream_hash;
+pub mod upstream_hash;
 
 pub use normalize::normalize;
-pub(crate) use normalize::without_nulls;
+pub use normalize::without_nulls;

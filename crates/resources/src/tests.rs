@@ -3,6 +3,8 @@
 //! Kueue follows the controller references in the golden objects from a pod to its LeaderWorkerSet.
 
 use lws_api::names::{annotation, label};
+use lws_fixtures::{default_lws, demo_with, pod, service};
+use lws_model::{Lws, Pod, Service};
 use serde_json::{Value, json};
 
 use super::leader_sts::{LeaderSts, leader_sts};
@@ -10,8 +12,6 @@ use super::leader_template::LeaderTemplate;
 use super::revision::{canonical, revision, revision_data, revision_hash};
 use super::service::{repair, replica_selector, replica_service, shared_selector, shared_service};
 use super::worker_sts::{WorkerSts, worker_sts, worker_sts_name};
-use crate::model::{Lws, Pod, Service};
-use crate::testing::{default_lws, demo_with, pod, service};
 
 /// Sorts all keys for a stable snapshot.
 fn sorted(mut object: Value) -> Value {

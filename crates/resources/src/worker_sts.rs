@@ -4,6 +4,7 @@ use k8s_openapi::api::apps::v1::{StatefulSet, StatefulSetOrdinals, StatefulSetSp
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::{annotation, label, role};
+use lws_model::{Kind, Lws, Pod, PodGroupRef, state};
 use serde_json::Value;
 
 use super::claims::add_claims;
@@ -12,7 +13,6 @@ use super::{
     StringMap, group_size, inherit, int32, lws_labels, match_labels, owned_metadata,
     set_spec_field, string_map, to_json,
 };
-use crate::model::{Kind, Lws, Pod, PodGroupRef, state};
 
 /// The annotations of a set that belong to its revision. A group can have an older revision than the
 /// set, so its StatefulSet does not get their current values.

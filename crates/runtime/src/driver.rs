@@ -7,15 +7,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use lws_cache::{Cache, Triggers};
+use lws_disaggregatedset::ScaleDelays;
+use lws_leaderworkerset::compute_domain::DomainSnapshot;
+use lws_leaderworkerset::{Applied, ReportedWrite, TemplateHashes};
+use lws_model::{Kind, Meta, ObjectKey, Target, Uid};
+
 use super::expectations::{ExpectationState, Expectations};
 use super::reconcile::{Completed, Observed, Planned, ReconcileOutcome, Snapshot};
 use super::workqueue::{WorkItem, WorkQueue, unit_interval};
-use crate::cache::{Cache, Triggers};
-use crate::controllers::compute_domain::DomainSnapshot;
-use crate::controllers::disaggregatedset::ScaleDelays;
-use crate::controllers::leaderworkerset::{Applied, ReportedWrite, TemplateHashes};
-use crate::controllers::{capacity, disaggregatedset, group, leaderworkerset};
-use crate::model::{Kind, Meta, ObjectKey, Target, Uid};
 
 /// The [`Config::cooldown`] that is used in production.
 pub const COOLDOWN: Duration = Duration::from_millis(200);
@@ -61,17 +61,19 @@ impl Controller {
     /// needs no access to the runtime.
     pub fn observe(self, key: &ObjectKey, cache: &Cache) -> Option<Observed> {
         Some(Observed(match self {
-            Self::LeaderWorkerSet => match leaderworkerset::observe(key, cache) {
+            Self::LeaderWorkerSet => match lws_leaderworkerset::observe(key, cache) {
                 Some(snapshot) => Snapshot::LeaderWorkerSet(snapshot.into()),
                 None => Snapshot::LeftoverClaims(
-                    leaderworkerset::LeftoverClaims::observe(key, cache)?.into(),
+                    lws_leaderworkerset::LeftoverClaims::observe(key, cache)?.into(),
                 ),
             },
-            Self::Group => Snapshot::Group(group::observe(key, cache)?.into()),
+            Self::Group => Snapshot::Group(lws_group::observe(key, cache)?.into()),
             Self::DisaggregatedSet => {
-                Snapshot::DisaggregatedSet(disaggregatedset::capture(key, cache)?.into())
+                Snapshot::DisaggregatedSet(lws_disaggregatedset::capture(key, cache)?.into())
             }
-            Self::Capacity => Snapshot::Capacity(capacity::observe(&key.namespace, cache)?.into()),
+            Self::Capacity => {
+                Snapshot::Capacity(lws_capacity::observe(&key.namespace, cache)?.into())
+            }
             Self::ComputeDomain => {
                 Snapshot::ComputeDomain(DomainSnapshot::observe(key, cache)?.into())
             }
@@ -242,7 +244,7 @@ impl Runtime {
         self.enqueue(self.cache.all_keys(), now);
     }
 
-    /// On a standby, discards old records of [deleted pods](crate::cache::Tombstone). On the active
+    /// On a standby, discards old records of [deleted pods](lws_cache::Tombstone). On the active
     /// manager, the reconciles remove them. Both discard their records of deleted sets.
     pub fn expire_tombstones(&mut self, now: Duration) {
         self.cache_mut().expire_new_claims(now);

@@ -7,9 +7,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::cache::Cache;
-use crate::model::{Kind, Target};
-use crate::plan::outcome::{Expectation, Written};
+use lws_cache::Cache;
+use lws_model::{Kind, Target};
+use lws_plan::outcome::{Expectation, Written};
 
 /// Time after which an unobserved write causes a relist.
 const RELIST_AFTER: Duration = Duration::from_secs(30);
@@ -264,12 +264,12 @@ impl<K: Ord + Clone> Expectations<K> {
 #[cfg(test)]
 mod tests {
 
+    use lws_cache::Change;
+    use lws_fixtures::{CacheExt, pod};
+    use lws_model::ObjectKey;
+
     use super::ExpectationState::{Expired, Pending, Satisfied};
     use super::*;
-    use crate::cache::Change;
-    use crate::model::ObjectKey;
-
-    use crate::testing::{CacheExt, pod};
 
     const fn ms(millis: u64) -> Duration {
         Duration::from_millis(millis)

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use crate::model::ObjectKey;
-use crate::plan::events::correlator::CorrelatedEvent;
+use lws_model::ObjectKey;
+use lws_plan::events::correlator::CorrelatedEvent;
 
 /// An item that belongs to a namespace.
 pub trait Namespaced {

@@ -8,9 +8,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
+use lws_model::resource_version;
 
 use super::workqueue::unit_interval;
-use crate::model::resource_version;
 
 /// Maximum random delay before a candidate acquires a released Lease.
 pub const MAX_ACQUIRE_JITTER: Duration = Duration::from_millis(200);

@@ -1,6 +1,6 @@
 //! The controller runtime, as state machines without I/O.
 //!
-//! The manager drives these types against an API server, and the simulator (`crates/sim`) drives
+//! The manager drives these types against an API server, and the simulator (`testing/sim`) drives
 //! the same types against a fake one. Start with [`Runtime`]; `docs/design/runtime.md` explains the
 //! design.
 //!
@@ -10,6 +10,10 @@
 //! deleted objects, does not wait for its own writes, is not fair between namespaces, and cannot be
 //! simulated step by step. With those types, lws would also lose its bounds on memory and its rate
 //! limits.
+//!
+//! When a controller runs belongs here, and what it decides does not.
+
+#![deny(missing_docs)]
 
 mod driver;
 mod errors;

@@ -7,29 +7,28 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use lws_api::packed::Packed;
+use lws_leaderworkerset::compute_domain::DomainSnapshot;
+use lws_leaderworkerset::{Applied, CreateFailure, ReportedWrite, TemplateHashes};
+use lws_plan::Plan;
+use lws_plan::events::Event;
+use lws_plan::executor::{Executor, Request};
+use lws_plan::outcome::{Outcome, Written};
 
 use super::workqueue::ReconcileResult;
-use crate::controllers::compute_domain::DomainSnapshot;
-use crate::controllers::leaderworkerset::{Applied, CreateFailure, ReportedWrite, TemplateHashes};
-use crate::controllers::{capacity, disaggregatedset, group, leaderworkerset};
-use crate::plan::Plan;
-use crate::plan::events::Event;
-use crate::plan::executor::{Executor, Request};
-use crate::plan::outcome::{Outcome, Written};
 
 /// The cached objects that one reconcile is planned from.
 #[derive(Clone, Debug)]
 pub enum Snapshot {
     /// A LeaderWorkerSet and its children.
-    LeaderWorkerSet(Arc<leaderworkerset::LwsSnapshot>),
+    LeaderWorkerSet(Arc<lws_leaderworkerset::LwsSnapshot>),
     /// The claims that a deleted LeaderWorkerSet has left.
-    LeftoverClaims(Arc<leaderworkerset::LeftoverClaims>),
+    LeftoverClaims(Arc<lws_leaderworkerset::LeftoverClaims>),
     /// A leader pod and its workers.
-    Group(Arc<group::GroupSnapshot>),
+    Group(Arc<lws_group::GroupSnapshot>),
     /// A DisaggregatedSet and its children.
-    DisaggregatedSet(Arc<disaggregatedset::DsSnapshot>),
+    DisaggregatedSet(Arc<lws_disaggregatedset::DsSnapshot>),
     /// The sets of a namespace that lack capacity or avoid faulty nodes.
-    Capacity(Arc<capacity::CapacitySnapshot>),
+    Capacity(Arc<lws_capacity::CapacitySnapshot>),
     /// A ComputeDomain and its users.
     ComputeDomain(Arc<DomainSnapshot>),
 }
@@ -86,7 +85,7 @@ impl Observed {
     /// in its spec.
     pub fn into_snapshot(mut self) -> Snapshot {
         if let Snapshot::DisaggregatedSet(snapshot) = &mut self.0 {
-            disaggregatedset::resolve_target(Arc::make_mut(snapshot));
+            lws_disaggregatedset::resolve_target(Arc::make_mut(snapshot));
         }
         self.0
     }
@@ -97,15 +96,15 @@ impl Observed {
 pub enum Planned {
     /// A plan for a LeaderWorkerSet.
     LeaderWorkerSet(
-        Arc<leaderworkerset::LwsSnapshot>,
-        Box<leaderworkerset::LwsPlan>,
+        Arc<lws_leaderworkerset::LwsSnapshot>,
+        Box<lws_leaderworkerset::LwsPlan>,
     ),
     /// A plan for a group.
-    Group(Arc<group::GroupSnapshot>, Box<group::GroupPlan>),
+    Group(Arc<lws_group::GroupSnapshot>, Box<lws_group::GroupPlan>),
     /// A plan for a DisaggregatedSet.
     DisaggregatedSet(
-        Arc<disaggregatedset::DsSnapshot>,
-        Box<disaggregatedset::DsPlan>,
+        Arc<lws_disaggregatedset::DsSnapshot>,
+        Box<lws_disaggregatedset::DsPlan>,
     ),
     /// A plan of a controller that keeps no state between reconciles and has no separate status
     /// phase.
@@ -164,19 +163,19 @@ impl Reconcile {
         };
         let planned = match snapshot {
             Snapshot::LeaderWorkerSet(snapshot) => {
-                let plan = leaderworkerset::plan(&snapshot, now);
+                let plan = lws_leaderworkerset::plan(&snapshot, now);
                 Planned::LeaderWorkerSet(snapshot, plan.into())
             }
             Snapshot::Group(snapshot) => {
-                let plan = group::plan(&snapshot, now);
+                let plan = lws_group::plan(&snapshot, now);
                 Planned::Group(snapshot, plan.into())
             }
             Snapshot::DisaggregatedSet(snapshot) => {
-                let plan = disaggregatedset::plan(&snapshot, now);
+                let plan = lws_disaggregatedset::plan(&snapshot, now);
                 Planned::DisaggregatedSet(snapshot, plan.into())
             }
             Snapshot::Capacity(snapshot) => {
-                Planned::Stateless(capacity::plan(&snapshot, now).into())
+                Planned::Stateless(lws_capacity::plan(&snapshot, now).into())
             }
             Snapshot::LeftoverClaims(claims) => Planned::Stateless(claims.plan().into()),
             Snapshot::ComputeDomain(snapshot) => Planned::Stateless(snapshot.plan().into()),
@@ -224,7 +223,8 @@ impl Reconcile {
         let steps = match &mut self.planned {
             Planned::LeaderWorkerSet(snapshot, plan) => {
                 Arc::make_mut(snapshot).create_failure = create_failure;
-                let report = leaderworkerset::plan_status(snapshot, plan, outcome, self.planned_at);
+                let report =
+                    lws_leaderworkerset::plan_status(snapshot, plan, outcome, self.planned_at);
                 self.applied = report.applied;
                 self.settled_templates = report.settled_templates;
                 self.reported_write = report.reported_write;
@@ -233,7 +233,7 @@ impl Reconcile {
             }
             Planned::DisaggregatedSet(snapshot, plan) => {
                 let report =
-                    disaggregatedset::plan_status(snapshot, plan, outcome, self.planned_at);
+                    lws_disaggregatedset::plan_status(snapshot, plan, outcome, self.planned_at);
                 plan.plan.requeue(report.requeue_after);
                 report.steps
             }
@@ -283,7 +283,7 @@ pub struct Completed {
     /// The writes that the cache must observe before the key is reconciled again.
     pub written: Vec<Written>,
     /// Whether every step succeeded. Only then does the cache forget the group's [deleted
-    /// pods](crate::cache::Tombstone), so that a retry can still handle their deletion.
+    /// pods](lws_cache::Tombstone), so that a retry can still handle their deletion.
     pub all_steps_succeeded: bool,
     pub(super) planned: Planned,
     pub(super) applied: Option<Applied>,

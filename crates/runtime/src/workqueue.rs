@@ -14,9 +14,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use lws_plan::PlanError;
+use lws_plan::outcome::{ErrorKind, Outcome};
+
 use super::fair_queue::{FairQueue, Namespaced};
-use crate::plan::PlanError;
-use crate::plan::outcome::{ErrorKind, Outcome};
 
 /// Initial delay of the exponential backoff, as in controller-runtime.
 const BASE_DELAY: Duration = Duration::from_millis(5);

@@ -9,9 +9,8 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
-
-use crate::plan::events::correlator::truncate;
-use crate::plan::events::{Action, Event, Reference};
+use lws_plan::events::correlator::truncate;
+use lws_plan::events::{Action, Event, Reference};
 
 /// The condition that is true while a pod or another object of a set cannot be created or updated.
 pub const REPLICA_FAILURE: &str = "ReplicaFailure";
@@ -21,7 +20,7 @@ pub const QUOTA_EXCEEDED: &str = "QuotaExceeded";
 /// replace a group that is being evicted. It is removed once the set is back at `spec.replicas`.
 pub const SURGE_EVICTION: &str = "SurgeEviction";
 /// The reason of the `ReplicaFailure` condition while a pod's [ResourceClaim is not being
-/// created](crate::model::Pod::lacks_claim). Kubernetes does not report why. lws assumes an exceeded
+/// created](lws_model::Pod::lacks_claim). Kubernetes does not report why. lws assumes an exceeded
 /// quota, because that is the cause that can resolve itself.
 pub const CLAIM_MISSING: &str = "ClaimMissing";
 
@@ -39,8 +38,8 @@ pub const RECONCILING: &str = "Reconciling";
 /// so this is not for errors that a retry can resolve.
 pub const STALLED: &str = "Stalled";
 /// The reason of [`STALLED`] for a group that [exceeded its restart
-/// limit](crate::model::Pod::is_exhausted).
-pub(crate) const EXHAUSTED: &str = "ReplicaRestartBudgetExceeded";
+/// limit](lws_model::Pod::is_exhausted).
+pub const EXHAUSTED: &str = "ReplicaRestartBudgetExceeded";
 /// The user has paused the rollouts of the set.
 pub const PAUSED: &str = "Paused";
 /// The reason of [`PAUSED`].
@@ -49,7 +48,7 @@ pub const ROLLOUT_PAUSED: &str = "RolloutPaused";
 pub const FAILED_CREATE: &str = "FailedCreate";
 /// Pods are on nodes that are not ready.
 pub const NODE_LOST: &str = "NodeLost";
-/// A pod is [stuck terminating](crate::cache::Cache::stuck_at), and the cause is not a lost node.
+/// A pod is [stuck terminating](lws_cache::Cache::stuck_at), and the cause is not a lost node.
 pub const PODS_STUCK: &str = "PodsStuck";
 /// The reason of [`PODS_STUCK`] if the stuck pod's replacement needs the same name, and so cannot
 /// be created. This happens only with `groupIdentity: Ordinal`.
@@ -87,12 +86,14 @@ impl ConditionDetail {
         Self { reason, message }
     }
 
-    pub(crate) fn paused() -> Self {
+    /// Returns the reason and the message for a paused rollout.
+    pub fn paused() -> Self {
         let message = "No further group is updated until the rollout is resumed";
         Self::new(ROLLOUT_PAUSED, message)
     }
 
-    pub(crate) fn waiting_for_surge_eviction() -> Self {
+    /// Returns the reason and the message for a rollout that waits for a drain.
+    pub fn waiting_for_surge_eviction() -> Self {
         let message = "The rollout waits until a group has moved to other nodes for an eviction";
         Self::new(WAITING_FOR_SURGE_EVICTION, message)
     }
@@ -100,7 +101,7 @@ impl ConditionDetail {
 
 /// Returns a message suffix that lists the first few unready `leaders`, or an empty string if there
 /// are none.
-pub(crate) fn waiting_for(leaders: &[Arc<str>]) -> String {
+pub fn waiting_for(leaders: &[Arc<str>]) -> String {
     if leaders.is_empty() {
         return String::new();
     }
@@ -127,7 +128,7 @@ pub fn find_true<'a>(conditions: &'a [Condition], kind: &str) -> Option<&'a Cond
 
 /// Returns the condition of type `kind` if it has become true, or its message has changed, between
 /// `stored` and `new`. The caller emits an event for it after writing the status.
-pub(crate) fn find_changed<'a>(
+pub fn find_changed<'a>(
     stored: &[Condition],
     new: &'a [Condition],
     kind: &str,
@@ -138,23 +139,23 @@ pub(crate) fn find_changed<'a>(
 
 /// Returns the [`AVAILABLE`] condition, or `None` if the set has never been available. Before a set
 /// is first available, the condition is `Unknown` or absent.
-pub(crate) fn availability(conditions: &[Condition]) -> Option<&Condition> {
+pub fn availability(conditions: &[Condition]) -> Option<&Condition> {
     find(conditions, AVAILABLE).filter(|condition| condition.status != "Unknown")
 }
 
 /// Returns whether a set has ever been available.
-pub(crate) fn has_been_available(conditions: &[Condition]) -> bool {
+pub fn has_been_available(conditions: &[Condition]) -> bool {
     availability(conditions).is_some()
 }
 
 /// The advice to the user if a failing old revision keeps the capacity that the new one waits for.
-pub(crate) const RESTART_TO_REPLACE: &str = "The old revision is failing, and keeps its capacity; \
+pub const RESTART_TO_REPLACE: &str = "The old revision is failing, and keeps its capacity; \
     if the new template repairs it, run `kubectl lws rollout restart`";
 
 /// Returns an event if the set's rollout has just begun to wait until a group that is being evicted
 /// has been replaced. `stored` and `conditions` are the set's conditions before and after the
 /// status update.
-pub(crate) fn surge_eviction_wait_event(
+pub fn surge_eviction_wait_event(
     set: impl Into<Reference>,
     stored: &[Condition],
     conditions: &[Condition],

@@ -5,10 +5,9 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 use lws_api::names::annotation::CHANGE_CAUSE;
+use lws_model::{Kind, Meta, Revision, Uid};
+use lws_plan::{Intent, OnError, Reason, Step};
 use serde_json::json;
-
-use crate::model::{Kind, Meta, Revision, Uid};
-use crate::plan::{Intent, OnError, Reason, Step};
 
 /// Builds the patch that gives `current` the highest revision number, as needed after a rollback,
 /// and the `change-cause` annotation of `owner`. Returns `None` if `current` already has both, or

@@ -1,7 +1,7 @@
 //! Keeps the message of a condition to three sentences: what is wrong, what it costs, and what to
 //! do.
 
-use crate::model::{Kind, SCHEDULER_REPORT};
+use lws_model::{Kind, SCHEDULER_REPORT};
 
 /// The maximum number of sentences in the message of a condition.
 pub const MAX_SENTENCES: usize = 3;
@@ -14,20 +14,20 @@ pub fn sentences(message: &str) -> usize {
 }
 
 /// The remedy for a rollout whose slices each hold a part of the capacity that one of them needs.
-pub(crate) const SPLIT_CAPACITY_REMEDY: &str = "If the slices wait for each other because they \
+pub const SPLIT_CAPACITY_REMEDY: &str = "If the slices wait for each other because they \
     have split the free capacity, add capacity, or undo the rollout and repeat it with \
     rolloutStrategy.maxConcurrentSlices: 1";
 /// The remedy for a rollout whose last serving slice waits for slices that lack capacity.
-pub(crate) const LAST_SLICE_REMEDY: &str = "If the new groups need the capacity of the last serving \
+pub const LAST_SLICE_REMEDY: &str = "If the new groups need the capacity of the last serving \
     slice, set rolloutStrategy.maxConcurrentSlices: 100%, which interrupts serving";
 /// The cause and the remedy for a rollout that a canary stops.
 pub const CANARY_STOP: &str = "The rollout stays where it is, because lws does not advance a \
     canary; remove spec.rolloutStrategy.canary to finish it, or restore the previous templates";
 /// The remedy for a rollout whose new template selects no node.
-pub(crate) const NO_NODE_REMEDY: &str = "No node matches the new template; add such nodes, correct \
+pub const NO_NODE_REMEDY: &str = "No node matches the new template; add such nodes, correct \
     its nodeSelector, affinity or tolerations, or undo the rollout";
 /// The start of the remedy for a rollout that `maxUnavailable` blocks. The fields to raise follow.
-pub(crate) const RAISE_LIMITS_REMEDY: &str =
+pub const RAISE_LIMITS_REMEDY: &str =
     "If the new groups need the capacity or the volumes of the old ones, raise";
 
 /// Returns the remedy for a blocked rollout, if the `message` of a DisaggregatedSet ends with one.
@@ -60,7 +60,7 @@ pub fn advises_rollout_in_place(message: &str) -> bool {
 
 /// Appends `detail` to `message`, unless the result would exceed [`MAX_SENTENCES`]. Because
 /// `detail` may be dropped, the caller must also report it elsewhere.
-pub(crate) fn with_detail(message: &str, detail: &str) -> String {
+pub fn with_detail(message: &str, detail: &str) -> String {
     if sentences(message) + sentences(detail) > MAX_SENTENCES {
         return message.to_owned();
     }
@@ -69,7 +69,7 @@ pub(crate) fn with_detail(message: &str, detail: &str) -> String {
 
 /// Joins a short `effect` and its `cause` into one message. If `cause` already has
 /// [`MAX_SENTENCES`] sentences, `effect` is merged into the first one.
-pub(crate) fn with_effect(effect: &str, cause: &str) -> String {
+pub fn with_effect(effect: &str, cause: &str) -> String {
     if sentences(cause) < MAX_SENTENCES {
         return format!("{effect}. {cause}");
     }

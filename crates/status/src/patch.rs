@@ -4,17 +4,16 @@
 //! patches set such fields to null instead.
 
 use lws_api::capacity::ReclaimStatus;
+use lws_model::state::failure_log::FailureLog;
+use lws_plan::{Intent, Precondition};
 use serde::Serialize;
 use serde_json::{Value, json};
-
-use crate::model::state::failure_log::FailureLog;
-use crate::plan::{Intent, Precondition};
 
 /// The fields of a set's status that the capacity controller writes.
 const CAPACITY_FIELDS: [&str; 3] = ["nodeFailures", "avoidedNodes", "reclaims"];
 
 /// Builds the patch that replaces the `stored` status of a set or a scaler with `status`.
-pub(crate) fn replace_status<T: Serialize>(stored: &T, status: &T) -> Value {
+pub fn replace_status<T: Serialize>(stored: &T, status: &T) -> Value {
     let mut patch = replacement(&json!(stored), json!(status));
     if let Some(fields) = patch.as_object_mut() {
         fields.retain(|name, _| !CAPACITY_FIELDS.contains(&name.as_str()));
@@ -27,10 +26,7 @@ pub(crate) fn replace_status<T: Serialize>(stored: &T, status: &T) -> Value {
 }
 
 /// Builds the patch that replaces or removes `status.reclaims`, and removes its former name.
-pub(crate) fn replace_reclaims(
-    stored: Option<&ReclaimStatus>,
-    reclaims: Option<&ReclaimStatus>,
-) -> Value {
+pub fn replace_reclaims(stored: Option<&ReclaimStatus>, reclaims: Option<&ReclaimStatus>) -> Value {
     let reclaims = replacement(&json!(stored), json!(reclaims));
     json!({"status": {"reclaims": reclaims, "yields": null}})
 }
@@ -51,7 +47,7 @@ fn replacement(old: &Value, mut new: Value) -> Value {
 ///
 /// The group controller and the capacity controller both add failures. Each failure has its own map
 /// key, so they cannot overwrite each other, and the write needs no resourceVersion.
-pub(crate) fn patch_failure_log(log: &FailureLog, status: &Value) -> Intent {
+pub fn patch_failure_log(log: &FailureLog, status: &Value) -> Intent {
     let same_object = Precondition {
         uid: log.uid.clone(),
         resource_version: None,

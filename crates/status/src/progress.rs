@@ -7,11 +7,10 @@
 //! An autoscaler could postpone the deadline too, by creating and removing groups. So after the set
 //! was scaled, only an updated group that becomes ready or available counts as progress.
 
-use crate::model::Timers;
-
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use lws_api::progress::RolloutProgress;
+use lws_model::Timers;
 
 use super::conditions::{ConditionDetail, PROGRESSING, put};
 
@@ -36,7 +35,7 @@ pub struct ObservedRollout {
     pub available: u32,
     /// Whether the rollout has completed.
     pub is_complete: bool,
-    /// The time at which an old revision [failed](crate::policies::capacity::FailedRevision),
+    /// The time at which an old revision [failed](lws_policies::capacity::FailedRevision),
     /// unless the new one is failing too. It counts as progress.
     pub old_failed_at: Option<Timestamp>,
 }
@@ -171,8 +170,9 @@ pub fn set_not_progressing(
 
 #[cfg(test)]
 mod tests {
+    use lws_fixtures::at;
+
     use super::*;
-    use crate::testing::at;
 
     /// Builds a rollout from the state of each group: `old`, `missing`, or, for an updated group,
     /// `unready`, `ready` or `available`.

@@ -3,18 +3,21 @@
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use lws_api::record::{RolloutPhase, StatusRecord, WriteFailure};
+use lws_model::clock;
+use lws_plan::denial::WebhookFailure;
 
 use super::conditions::{CLAIM_MISSING, ConditionDetail, EXHAUSTED, FAILED_CREATE};
 use super::progress::DEADLINE_EXCEEDED;
 use super::template_check::TEMPLATE_REJECTED;
-use crate::model::clock;
-use crate::plan::denial::WebhookFailure;
 
 /// Why a set cannot reach its spec without the user, with the message of `Stalled`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Stall {
+pub enum Stall {
+    /// The rollout has exceeded `progressDeadlineSeconds`.
     DeadlineExceeded(String),
+    /// The API server rejects the template.
     Rejected(String),
+    /// A group has exceeded `maxGroupRestarts`.
     Exhausted(String),
 }
 
@@ -44,12 +47,16 @@ impl Stall {
 
 /// What one reconcile has observed about a set.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Observations<'a> {
+pub struct Observations<'a> {
+    /// Why the set cannot reach its spec, if it cannot.
     pub stalled: Option<&'a Stall>,
+    /// Whether the rollout waits until a group has moved for an eviction.
     pub awaits_surge_eviction: bool,
     /// Whether old groups remain to be replaced.
     pub is_updating: bool,
+    /// Whether the set is available.
     pub is_available: bool,
+    /// Whether an eviction has a surge group.
     pub has_surge_eviction: bool,
 }
 
@@ -81,13 +88,13 @@ impl Observations<'_> {
 
 /// Returns the time since which a fact has held, or `None` if it does not hold now. A `stored` time
 /// from a wrong clock starts again, because it would delay whatever counts from it.
-pub(crate) fn since(holds: bool, stored: Option<&Time>, now: Timestamp) -> Option<Time> {
+pub fn since(holds: bool, stored: Option<&Time>, now: Timestamp) -> Option<Time> {
     let stored = stored.filter(|time| !clock::is_implausible(time.0, now));
     holds.then(|| stored.cloned().unwrap_or(Time(now)))
 }
 
 /// Returns the last two revisions with some property. `latest` is a revision that has it now.
-pub(crate) fn last_two(latest: Option<&str>, stored: &[String]) -> Vec<String> {
+pub fn last_two(latest: Option<&str>, stored: &[String]) -> Vec<String> {
     let earlier = stored
         .iter()
         .map(String::as_str)
@@ -101,7 +108,7 @@ pub(crate) fn last_two(latest: Option<&str>, stored: &[String]) -> Vec<String> {
 }
 
 /// Classifies the write that a set reports as failed.
-pub(crate) fn write_failure(failure: &ConditionDetail) -> WriteFailure {
+pub fn write_failure(failure: &ConditionDetail) -> WriteFailure {
     match failure.reason.as_str() {
         FAILED_CREATE => match WebhookFailure::from_message(&failure.message) {
             Some(WebhookFailure::CallFailed(_)) => WriteFailure::WebhookUnreachable,

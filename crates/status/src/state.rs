@@ -5,6 +5,7 @@
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use lws_model::{Cause, ContainerFault};
 use strum::{EnumString, IntoStaticStr};
 
 use super::conditions::{
@@ -13,31 +14,43 @@ use super::conditions::{
 };
 use super::message::{with_detail, with_effect};
 use super::progress::DEADLINE_EXCEEDED;
-use crate::model::{Cause, ContainerFault};
 
 /// A value of `status.state`, which names the most urgent fact about a set.
 /// `docs/reference/events.md` explains each value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, EnumString, IntoStaticStr)]
-pub(crate) enum SetState {
+pub enum SetState {
+    /// The set cannot reach its spec without the user.
     Stalled,
+    /// Groups crash at every start.
     CrashLoop,
+    /// An image cannot be pulled.
     ImagePullError,
+    /// A container cannot be created.
     ContainerError,
+    /// A group has a pod on a lost node.
     NodeLost,
+    /// Pods do not finish terminating.
     PodsStuck,
+    /// Groups lack nodes.
     Unschedulable,
+    /// A write fails, such as the creation of a pod.
     ReplicaFailure,
     /// The set was available before, but can now answer no request. A more specific cause is
     /// reported instead if one is known, unless the set is also stalled.
     NotServing,
+    /// An eviction has a surge group.
     SurgeEviction,
+    /// The rollout is paused.
     Paused,
+    /// Old groups are being replaced.
     RollingOut,
     /// The set has yet to become available for the first time.
     Starting,
     /// The set serves, and waits for groups that were added or have stopped being ready.
     PartlyAvailable,
+    /// The set has no groups, as its spec says.
     ScaledToZero,
+    /// The set has all its groups, and they are ready.
     Available,
 }
 
@@ -58,7 +71,7 @@ impl From<&Cause> for SetState {
 /// The inputs for `status.state` that LeaderWorkerSets and DisaggregatedSets each compute in their
 /// own way.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct SetFacts<'a> {
+pub struct SetFacts<'a> {
     /// Whether the spec asks for 0 groups.
     pub is_scaled_to_zero: bool,
     /// Whether the set can answer requests. A LeaderWorkerSet needs a ready group, and a
@@ -200,8 +213,9 @@ impl SetFacts<'_> {
 
 #[cfg(test)]
 mod tests {
+    use lws_fixtures::{NOW, describe_conditions, parse_conditions};
+
     use super::*;
-    use crate::testing::{NOW, describe_conditions, parse_conditions};
 
     /// Returns the state and the resulting `Available` condition.
     fn report(facts: &str, conditions: &str) -> (String, String) {

@@ -15,26 +15,26 @@ use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSetSpec};
 use lws_api::names::{annotation, label};
 use lws_api::record::RolloutPhase;
 use lws_api::template::PodTemplate;
+use lws_model::identity::group_key;
+use lws_model::json::list_at;
+use lws_model::{Kind, Lws, Meta, Pod, Target, Timers, clock, wire};
+use lws_plan::denial::ApiDenial;
+use lws_plan::dropped_fields::ExpectedTemplate;
+use lws_plan::events::{Action, Event, Reference};
+use lws_plan::outcome::{Outcome, StepResult};
+use lws_plan::ownership::controller_reference;
+use lws_plan::quota::GroupUsage;
+use lws_plan::{FailedWrite, Intent, OnError, Purpose, Reason, Step, WriteId};
+use lws_resources::group_size;
+use lws_resources::leader_deployment::{DeploymentParameters, leader_deployment};
+use lws_resources::leader_sts::{LeaderSts, leader_sts};
+use lws_resources::leader_template::LeaderTemplate;
+use lws_resources::requests::Requests;
+use lws_resources::templates::normalize;
+use lws_resources::worker_sts::{WorkerSts, worker_sts};
 use serde_json::{Value, json};
 
-use crate::model::identity::group_key;
-use crate::model::json::list_at;
-use crate::model::{Kind, Lws, Meta, Pod, Target, Timers, clock, wire};
-use crate::plan::denial::ApiDenial;
-use crate::plan::dropped_fields::ExpectedTemplate;
-use crate::plan::events::{Action, Event, Reference};
-use crate::plan::outcome::{Outcome, StepResult};
-use crate::plan::ownership::controller_reference;
-use crate::plan::quota::GroupUsage;
-use crate::plan::{FailedWrite, Intent, OnError, Purpose, Reason, Step, WriteId};
-use crate::resources::group_size;
-use crate::resources::leader_deployment::{DeploymentParameters, leader_deployment};
-use crate::resources::leader_sts::{LeaderSts, leader_sts};
-use crate::resources::leader_template::LeaderTemplate;
-use crate::resources::requests::Requests;
-use crate::resources::worker_sts::{WorkerSts, worker_sts};
-use crate::revision::normalize;
-use crate::status::conditions::{STALLED, find_changed, find_true};
+use crate::conditions::{STALLED, find_changed, find_true};
 
 /// Reason of the `Stalled` condition while the API server rejects a template.
 pub const TEMPLATE_REJECTED: &str = "TemplateRejected";
@@ -46,27 +46,17 @@ const ERROR_TOLERANCE: SignedDuration = SignedDuration::from_secs(30);
 
 /// The API server's refusal of a template.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Rejection {
+pub struct Rejection {
     /// The message of the `Stalled` condition.
-    message: String,
+    pub message: String,
     /// Whether the rejection is a validation error, which lasts until the template changes. A
     /// denial by an admission policy is not permanent.
     pub is_permanent: bool,
 }
 
-#[cfg(test)]
-impl Rejection {
-    pub(crate) fn permanent() -> Self {
-        Self {
-            message: String::new(),
-            is_permanent: true,
-        }
-    }
-}
-
 /// The status fields that report the dry runs of a revision.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Report {
+pub struct Report {
     /// Why the template is rejected, if it is.
     pub rejection: Option<String>,
     /// The next `status.dryRunFailure`, or `None` to remove it.
@@ -93,7 +83,7 @@ impl Report {
 
 /// Returns a warning event about `set` if its `new` conditions report a rejected template, and the
 /// `stored` conditions did not report the same rejection.
-pub(crate) fn warning(
+pub fn warning(
     set: impl Into<Reference>,
     stored: &[Condition],
     new: &[Condition],
@@ -113,14 +103,14 @@ pub(crate) fn warning(
 
 /// Returns whether the user has disabled the dry runs of a LeaderWorkerSet or DisaggregatedSet with
 /// an annotation.
-pub(crate) fn is_skipped(object: &Meta) -> bool {
+pub fn is_skipped(object: &Meta) -> bool {
     object.annotation(annotation::SKIP_DRY_RUN) == "true"
 }
 
 /// Returns the dry runs for a revision. If one fails, all later steps of the plan are skipped.
 /// Events are about `set`, which is `lws` or its DisaggregatedSet. `running` is the spec that the
 /// revision replaces.
-pub(crate) fn steps(
+pub fn steps(
     set: impl Into<Reference>,
     lws: &Lws,
     revision: &str,
@@ -156,7 +146,7 @@ pub(crate) fn steps(
 }
 
 /// Returns whether `step` is the dry run of the worker StatefulSet of `lws`, or of one of its pods.
-pub(crate) fn is_of_workers(lws: &Lws, step: &Step) -> bool {
+pub fn is_of_workers(lws: &Lws, step: &Step) -> bool {
     let Target { kind, key } = step.intent.target();
     let suffix = key.name.strip_prefix(&*lws.key().name);
     matches!(
@@ -223,7 +213,7 @@ fn prefix(revision: &str) -> String {
 ///
 /// `failure` is absent if an outdated CRD prunes `status.dryRunFailure`. The rejection then counts
 /// as temporary until the next dry run.
-pub(crate) fn recorded(
+pub fn recorded(
     phase: RolloutPhase,
     failure: Option<&DryRunFailure>,
     revision: &str,
@@ -241,10 +231,12 @@ pub(crate) fn recorded(
 }
 
 /// The result of the dry runs of one reconcile.
-pub(crate) enum DryRunResult {
+pub enum DryRunResult {
+    /// This reconcile needed no dry run.
     NotPlanned,
     /// The dry runs were skipped, because an earlier step failed.
     NotReached,
+    /// All dry runs succeeded.
     Passed,
     /// The template failed validation with this error message.
     Invalid(String),
@@ -453,10 +445,11 @@ fn pod(workload: &Value, name: &str) -> Value {
 
 #[cfg(test)]
 mod tests {
+    use lws_fixtures::{default_lws, failure};
+    use lws_plan::executor::{Executor, Request};
+    use lws_plan::outcome::{ErrorKind, Failure};
+
     use super::*;
-    use crate::plan::executor::{Executor, Request};
-    use crate::plan::outcome::{ErrorKind, Failure};
-    use crate::testing::{default_lws, failure};
 
     fn dropped(sent: &Value, answer: &Value) -> Vec<String> {
         let workload = |pod: &Value| json!({"spec": {"template": {"spec": pod}}});

@@ -6,7 +6,7 @@ use futures::{Stream, StreamExt as _};
 use kube::runtime::WatchStreamExt as _;
 use kube::runtime::utils::Backoff;
 use kube::runtime::watcher::{self, DefaultBackoff};
-use lws_core::runtime::api_status;
+use lws_runtime::api_status;
 
 /// The longest `Retry-After` that a watch obeys.
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(60);

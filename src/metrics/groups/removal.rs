@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use lws_core::model::{GroupView, Lws, Pod, ReplicaSet, StatefulSet, Uid};
+use lws_model::{GroupView, Lws, Pod, ReplicaSet, StatefulSet, Uid};
 
 /// A LeaderWorkerSet with its leader pods and their StatefulSet or ReplicaSets, as one reconcile
 /// saw them.

@@ -2,9 +2,9 @@ use std::sync::Arc;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use lws_api::names::{annotation, label};
-use lws_core::cache::Change;
-use lws_core::model::wire::{WireNode, WireReplicaSet, WireStatefulSet};
-use lws_core::model::{ReplicaSet, StatefulSet};
+use lws_cache::Change;
+use lws_model::wire::{WireNode, WireReplicaSet, WireStatefulSet};
+use lws_model::{ReplicaSet, StatefulSet};
 use serde_json::{Value, json};
 
 use super::*;

@@ -1,9 +1,9 @@
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::names::{REPLACEMENT_GATE, annotation, ds_label};
-use lws_core::cache::Change;
-use lws_core::model::state::encode_eviction_request;
-use lws_core::model::state::replacements::{self, Replacement, State};
-use lws_core::model::wire::{WireDeployment, WireStatefulSet};
+use lws_cache::Change;
+use lws_model::state::encode_eviction_request;
+use lws_model::state::replacements::{self, Replacement, State};
+use lws_model::wire::{WireDeployment, WireStatefulSet};
 use prometheus::Registry;
 use prometheus::proto::MetricFamily;
 use serde_json::{Value, json};

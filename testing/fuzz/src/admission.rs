@@ -3,10 +3,10 @@
 
 use anyhow::{Context, Result, ensure};
 use kubectl_lws::{Kind, schema};
+use lws_admission::set;
 use lws_api::extensions::specs;
 use lws_api::names::annotation;
-use lws_core::admission::set;
-use lws_core::model::{Capabilities, FieldError};
+use lws_model::{Capabilities, FieldError};
 use serde_json::{Value, json};
 
 use crate::controllers;

@@ -2,9 +2,9 @@
 
 use anyhow::{Context, Result, ensure};
 use json_patch::Patch;
+use lws_admission::pod;
 use lws_api::names::label;
-use lws_core::admission::pod;
-use lws_core::model::{Capabilities, DomainSupport, SchedulerProvider, ServedKinds, decode};
+use lws_model::{Capabilities, DomainSupport, SchedulerProvider, ServedKinds, decode};
 use serde_json::{Value, json};
 
 /// The namespace of all requests.

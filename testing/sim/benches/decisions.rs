@@ -4,9 +4,9 @@
 mod fixture;
 
 use criterion::{Criterion, criterion_group, criterion_main};
-use lws_core::admission::pod;
-use lws_core::model::{Capabilities, ObjectKey};
-use lws_core::runtime::Controller::{self, DisaggregatedSet, Group, LeaderWorkerSet};
+use lws_admission::pod;
+use lws_model::{Capabilities, ObjectKey};
+use lws_runtime::Controller::{self, DisaggregatedSet, Group, LeaderWorkerSet};
 use lws_sim::{Cluster, Kind, direct};
 use serde_json::{Value, json};
 

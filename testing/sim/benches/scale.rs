@@ -11,8 +11,8 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use clap::Parser;
-use lws_core::model::ObjectKey;
-use lws_core::runtime::Controller;
+use lws_model::ObjectKey;
+use lws_runtime::Controller;
 use lws_sim::direct;
 
 use self::fixture::{ScaledCluster, converged, vllm};

@@ -1,6 +1,6 @@
 //! Prints the steps of the rollouts that `cargo xtask docs` draws, as JSON.
 
-use lws_core::controllers::disaggregatedset::planner::{ReplicaCounts, RoleState, SliceRollout};
+use lws_disaggregatedset::planner::{ReplicaCounts, RoleState, SliceRollout};
 use lws_sim::stepping::ordinal::{self, InitialState};
 use lws_sim::stepping::slice;
 use serde_json::{Value, json};

@@ -17,9 +17,9 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 pub use kind::{Key, Kind};
-use lws_core::model::Capabilities;
-use lws_core::plan::outcome::{ErrorKind, Failure};
-use lws_core::policies::faulty_nodes::AvoidedNodes;
+use lws_model::Capabilities;
+use lws_plan::outcome::{ErrorKind, Failure};
+use lws_policies::faulty_nodes::AvoidedNodes;
 use serde_json::{Map, Value, json};
 
 use self::foreign_webhook::ForeignWebhook;

@@ -1,7 +1,7 @@
 //! A fake cluster for tests, fuzz targets and benchmarks.
 
-use lws_core::cache::Cache;
-use lws_core::plan::outcome::Failure;
+use lws_cache::Cache;
+use lws_plan::outcome::Failure;
 use serde_json::Value;
 use strum::IntoEnumIterator;
 

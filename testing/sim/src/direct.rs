@@ -4,12 +4,10 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
-use lws_core::model::ObjectKey;
-use lws_core::plan::executor::Request;
-use lws_core::plan::outcome::Failure;
-use lws_core::runtime::{
-    COOLDOWN, Config, Controller, NextAction, Reconcile, ReconcileOutcome, Runtime,
-};
+use lws_model::ObjectKey;
+use lws_plan::executor::Request;
+use lws_plan::outcome::Failure;
+use lws_runtime::{COOLDOWN, Config, Controller, NextAction, Reconcile, ReconcileOutcome, Runtime};
 use serde_json::Value;
 
 /// The time of every reconcile.

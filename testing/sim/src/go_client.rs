@@ -34,7 +34,7 @@ struct GoField {
 /// The fields of the structs in pod and claim templates, by the name of the struct.
 static STRUCTS: LazyLock<BTreeMap<&str, Vec<GoField>>> = LazyLock::new(|| {
     let mut structs: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    let table = include_str!("../../core/src/revision/go_fields.txt");
+    let table = include_str!("../../../crates/resources/src/templates/go_fields.txt");
     for line in table.lines().filter(|line| !line.starts_with('#')) {
         let columns: Vec<_> = line.split(' ').collect();
         structs.entry(columns[0]).or_default().push(GoField {

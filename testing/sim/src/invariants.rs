@@ -1,7 +1,7 @@
 //! The invariants that are checked for every plan, after every write and on convergence.
 //!
 //! The checks deliberately recompute what the controllers compute. The checks of a
-//! LeaderWorkerSet's plans share some arithmetic with `lws-core`, such as the rollout limits. The
+//! LeaderWorkerSet's plans share some arithmetic with the product, such as the rollout limits. The
 //! availability checks count pods instead.
 //!
 //! A plan is the list of writes that one reconcile derives from its snapshot of the cache. A

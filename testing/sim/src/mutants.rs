@@ -10,10 +10,9 @@ use Mutant::*;
 use jiff::Timestamp;
 use lws_api::names::ds_annotation::INITIAL_REPLICAS;
 use lws_api::names::{annotation, label};
-use lws_core::controllers::group::GroupSnapshot;
-use lws_core::controllers::{disaggregatedset, leaderworkerset};
-use lws_core::model::{ControllerRef, Kind, Lws, Meta, Phase, Pod, Target, Uid};
-use lws_core::plan::{Intent, Precondition, Propagation, Reason, Step, Subresource};
+use lws_group::GroupSnapshot;
+use lws_model::{ControllerRef, Kind, Lws, Meta, Phase, Pod, Target, Uid};
+use lws_plan::{Intent, Precondition, Propagation, Reason, Step, Subresource};
 use serde_json::{Value, json};
 
 /// A bug that can be injected into the manager.
@@ -164,7 +163,7 @@ impl Mutation {
         }
     }
 
-    pub(crate) fn mutate_lws_snapshot(self, snapshot: &mut leaderworkerset::LwsSnapshot) {
+    pub(crate) fn mutate_lws_snapshot(self, snapshot: &mut lws_leaderworkerset::LwsSnapshot) {
         self.mutate_spec(&mut snapshot.lws);
         match self.0 {
             Some(IgnoresTermination) => {
@@ -246,7 +245,7 @@ impl Mutation {
         }
     }
 
-    pub(crate) fn mutate_ds_snapshot(self, snapshot: &mut disaggregatedset::DsSnapshot) {
+    pub(crate) fn mutate_ds_snapshot(self, snapshot: &mut lws_disaggregatedset::DsSnapshot) {
         match self.0 {
             Some(IgnoresTermination) => {
                 Arc::make_mut(&mut snapshot.ds).meta.deletion_timestamp = None
@@ -288,7 +287,7 @@ impl Mutation {
 
     pub(crate) fn mutate_ds_plan(
         self,
-        snapshot: &disaggregatedset::DsSnapshot,
+        snapshot: &lws_disaggregatedset::DsSnapshot,
         steps: &[Step],
     ) -> Vec<Step> {
         let mut steps = self.mutate_plan(steps);

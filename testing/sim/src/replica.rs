@@ -12,9 +12,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use lws_core::model::{ObjectKey, Target};
-pub use lws_core::runtime::Controller;
-use lws_core::runtime::{Config, Dequeued, NextAction, ReconcileOutcome, Runtime};
+use lws_model::{ObjectKey, Target};
+pub use lws_runtime::Controller;
+use lws_runtime::{Config, Dequeued, NextAction, ReconcileOutcome, Runtime};
 use reconcile::Phase;
 pub use reconcile::{Decision, RequestState, RunningReconcile};
 pub use watches::apply as apply_event;

@@ -28,7 +28,7 @@ use std::time::Duration;
 
 pub use faults::Faults;
 use jiff::{SignedDuration, Timestamp};
-use lws_core::plan::Reason;
+use lws_plan::Reason;
 use serde_json::json;
 pub use setup::{ChildMode, Crash, CrashPoint, DsConfig, GangConfig, Setup};
 
@@ -208,7 +208,7 @@ impl World {
         }
         if setup.compute_domains {
             let mut capabilities = store.admission();
-            capabilities.compute_domains = lws_core::model::DomainSupport::Served;
+            capabilities.compute_domains = lws_model::DomainSupport::Served;
             store.set_admission(capabilities);
         }
         if let Some(capacity) = &setup.node_capacity {

@@ -10,7 +10,7 @@ mod measure;
 
 use std::time::Duration;
 
-use lws_core::runtime::Controller;
+use lws_runtime::Controller;
 use lws_sim::direct;
 
 use self::fixture::{ScaledCluster, converged, vllm};

@@ -3,7 +3,7 @@
 use k8s_openapi::ByteString;
 use kube::api::{ApiResource, DynamicObject};
 use kube::core::GroupVersionKind;
-use lws_core::model::json::list_at;
+use lws_model::json::list_at;
 use serde_json::{Value, json};
 
 use super::contains_certificate;

@@ -15,7 +15,7 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::api::{DynamicObject, PostParams};
 use kube::runtime::watcher::{self, Event};
 use kube::{Api, Client};
-use lws_core::runtime::{api_status, error_chain};
+use lws_runtime::{api_status, error_chain};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::ca_bundle::{desired_bundle, overlap_end};

@@ -12,7 +12,7 @@ use futures::StreamExt as _;
 use kube::api::{DynamicObject, PostParams};
 use kube::runtime::{WatchStreamExt as _, watcher};
 use kube::{Api, Client};
-use lws_core::runtime::error_chain;
+use lws_runtime::error_chain;
 use parking_lot::Mutex;
 use serde_json::Value;
 use tracing::warn;

@@ -7,7 +7,7 @@ use axum::body::Body;
 use futures::{StreamExt as _, stream};
 use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper_util::rt::TokioIo;
-use lws_core::model::Capabilities;
+use lws_model::Capabilities;
 use lws_webhook::certs::CertStore;
 use lws_webhook::{Admission, CertMetrics, Metrics, Probe, Server, Tls};
 use prometheus::Registry;

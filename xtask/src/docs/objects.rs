@@ -1,4 +1,4 @@
-//! Draws the ownership tree of a LeaderWorkerSet that runs in the cluster simulator, `crates/sim`.
+//! Draws the ownership tree of a LeaderWorkerSet that runs in the cluster simulator, `testing/sim`.
 
 use anyhow::{Context, Result};
 use serde_json::Value;

@@ -2,7 +2,7 @@
 // hashes to name a revision. It writes a table of all fields, and samples of the encoder's output
 // for the tests. Run it from its own directory after an update of k8s.io/api:
 //
-//	go run . ../../../crates/core/src/revision
+//	go run . ../../../crates/resources/src/templates
 package main
 
 import (

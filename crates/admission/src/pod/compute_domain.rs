@@ -1,12 +1,12 @@
 //! Connects a pod to the [`ComputeDomain`] of its group or slice.
 
 use lws_api::names::label;
+use lws_model::json::list_at;
+use lws_model::state::compute_domain;
+use lws_model::{ComputeDomain, DomainSupport};
+use lws_resources::compute_domain::add_claim;
 
 use super::object::{MemberRole, SubmittedPod};
-use crate::model::json::list_at;
-use crate::model::state::compute_domain;
-use crate::model::{ComputeDomain, DomainSupport};
-use crate::resources::compute_domain::add_claim;
 
 /// Adds the resource claim for the group's ComputeDomain, and labels the pod with the name of its
 /// ComputeDomain. If a whole slice shares the ComputeDomain, the pod template already has the

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 
 use lws_api::names::{annotation, ds_env, ds_label, env, label};
+use lws_model::json::{CONTAINER_LISTS, list_at, list_at_mut};
+use lws_model::state;
 use serde_json::{Value, json};
 
 use super::Denial;
 use super::object::{MemberRole, SubmittedPod};
-use crate::model::json::{CONTAINER_LISTS, list_at, list_at_mut};
-use crate::model::state;
 
 /// Bytes counted per variable in addition to its value, for its name and its patch operation.
 const VARIABLE_OVERHEAD: usize = 256;

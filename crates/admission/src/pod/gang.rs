@@ -2,15 +2,15 @@
 
 use k8s_openapi::api::core::v1::PodSchedulingGroup;
 use lws_api::names::{annotation, label};
+use lws_gangs::{
+    PodGroupScope, RANDOM_SUFFIX_LENGTH, pod_group_name, split_random_suffix, volcano,
+};
+use lws_model::identity::{is_safe_string, safe_string};
+use lws_model::{Capabilities, Level, SchedulerProvider, state};
 use serde_json::json;
 
 use super::Denial;
 use super::object::{MemberRole, SubmittedPod};
-use crate::gang_scheduling::{
-    PodGroupScope, RANDOM_SUFFIX_LENGTH, pod_group_name, split_random_suffix, volcano,
-};
-use crate::model::identity::{is_safe_string, safe_string};
-use crate::model::{Capabilities, Level, SchedulerProvider, state};
 
 /// Makes the pod reference its PodGroup, in the way that the configured gang scheduler expects.
 pub(super) fn join(

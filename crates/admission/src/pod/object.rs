@@ -3,12 +3,12 @@
 //! The pod stays raw JSON, because decoding it would drop fields that are newer than our types.
 
 use lws_api::names::label;
+use lws_model::identity::parse_ordinal;
+use lws_model::json::str_at;
+use lws_model::state::{self, Annotated};
 use serde_json::Value;
 
 use super::{Denial, MAX_ADDED_BYTES, PodRequest};
-use crate::model::identity::parse_ordinal;
-use crate::model::json::str_at;
-use crate::model::state::{self, Annotated};
 
 /// The position of a pod in its group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -3,13 +3,13 @@
 use k8s_openapi::api::core::v1::PodAffinityTerm;
 use kube::core::{Expression, Selector};
 use lws_api::names::label;
+use lws_model::json::{list_at, str_at};
+use lws_model::state;
+use lws_resources::affinity::{required_affinity, slice_topology};
 use serde_json::{Value, json};
 
 use super::object::SubmittedPod;
-use crate::admission::formats::is_qualified_name;
-use crate::model::json::{list_at, str_at};
-use crate::model::state;
-use crate::resources::affinity::{required_affinity, slice_topology};
+use crate::formats::is_qualified_name;
 
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
 
@@ -36,7 +36,7 @@ pub(super) enum Colocation {
 
 impl Colocation {
     /// Returns `Followed` if the leader already has required pod affinity and its workers will be
-    /// [pinned to its topology domain](crate::resources::affinity::leader_topology). Otherwise
+    /// [pinned to its topology domain](lws_resources::affinity::leader_topology). Otherwise
     /// returns `Affinity`. Call it before adding the terms for exclusive placement.
     pub(super) fn of_leader(leader: &SubmittedPod<'_>) -> Self {
         let is_followed = state::exclusive_topology(leader).is_some()

@@ -11,11 +11,11 @@ mod placement;
 mod properties;
 mod tpu;
 
+use lws_model::json::{list_at, str_at};
+use lws_model::{Capabilities, SchedulerProvider};
 use serde_json::{Value, json};
 
 use super::{Denial, PodRequest, mutate};
-use crate::model::json::{list_at, str_at};
-use crate::model::{Capabilities, SchedulerProvider};
 
 const PREFIX: &str = "leaderworkerset.sigs.k8s.io/";
 

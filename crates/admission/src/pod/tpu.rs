@@ -1,14 +1,14 @@
 //! Environment variables that let the TPU containers of a group find each other.
 
 use lws_api::names::{TPU_RESOURCE, annotation, env, label};
+use lws_model::identity::Subgroups;
+use lws_model::json::{CONTAINER_LISTS, list_at, str_at};
+use lws_model::{is_positive, state};
 use serde_json::Value;
 
 use super::Denial;
 use super::env::Addition;
 use super::object::{MemberRole, SubmittedPod};
-use crate::model::identity::Subgroups;
-use crate::model::json::{CONTAINER_LISTS, list_at, str_at};
-use crate::model::{is_positive, state};
 
 /// Default port of the first TPU container.
 const FIRST_PORT: i64 = 8476;
@@ -82,7 +82,7 @@ fn tpu_containers(pod: &Value, port_step: i64) -> impl Iterator<Item = TpuContai
 }
 
 /// Returns whether a container has a request or a limit for TPUs that is above 0.
-pub(in crate::admission) fn requests_tpus(container: &Value) -> bool {
+pub(crate) fn requests_tpus(container: &Value) -> bool {
     ["limits", "requests"]
         .iter()
         .filter_map(|kind| container.get("resources")?.get(kind)?.get(TPU_RESOURCE))
@@ -93,7 +93,7 @@ pub(in crate::admission) fn requests_tpus(container: &Value) -> bool {
 }
 
 /// Returns whether the variables of a container say which TPU hosts it works with.
-pub(in crate::admission) fn has_own_hosts(env: &[Value]) -> bool {
+pub(crate) fn has_own_hosts(env: &[Value]) -> bool {
     [env::TPU_WORKER_HOSTNAMES, env::TPU_WORKER_ID]
         .iter()
         .any(|name| variable(env, name).is_some())

@@ -7,11 +7,11 @@
 
 use lws_api::disaggregatedset::MAX_ROLES;
 use lws_api::names::CLAIMS_FINALIZER;
+use lws_model::Kind;
+use lws_model::json::{list_at, raw};
 use serde_json::{Value, json};
 
-use crate::admission::object::{controller_name, stored_role};
-use crate::model::Kind;
-use crate::model::json::{list_at, raw};
+use crate::object::{controller_name, stored_role};
 
 /// Adds the finalizer to `set` if the update from `old` stops the deletion of claims.
 pub(super) fn add(set: &mut Value, old: &Value) {

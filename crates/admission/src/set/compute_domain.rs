@@ -10,17 +10,16 @@ use json_patch::jsonptr::PointerBuf;
 use json_patch::{AddOperation, PatchOperation};
 use lws_api::names::{COMPUTE_DOMAIN_CLAIM, GPU_RESOURCE, annotation, ds_annotation};
 use lws_api::template::ContainerRef;
-use serde_json::Value;
-
-use crate::model::json::{list_at, raw};
-use crate::model::state::Annotated;
-use crate::model::state::compute_domain::{
+use lws_model::json::{list_at, raw};
+use lws_model::state::Annotated;
+use lws_model::state::compute_domain::{
     DISABLED, ENABLED, encode_requested, is_per_group, is_per_slice, is_requested, opts_out,
 };
-use crate::model::{ComputeDomain, DomainSupport, ErrorList, Kind};
-use crate::resources::compute_domain::{
+use lws_model::{ComputeDomain, DomainSupport, ErrorList, Kind};
+use lws_resources::compute_domain::{
     channel_containers, listed_containers, long_running_containers,
 };
+use serde_json::Value;
 
 const PER_GROUP: &str = annotation::AUTO_COMPUTE_DOMAIN;
 const PER_SLICE: &str = ds_annotation::AUTO_COMPUTE_DOMAIN;

@@ -5,12 +5,12 @@
 //! rollout.
 
 use lws_api::names::{annotation, ds_annotation};
+use lws_model::json::{list_at_mut, raw};
+use lws_model::state::Annotated as _;
 use serde_json::{Value, json};
 
-use crate::admission::object::stored_role;
-use crate::admission::workload::template_edit::LWS_TEMPLATES;
-use crate::model::json::{list_at_mut, raw};
-use crate::model::state::Annotated as _;
+use crate::object::stored_role;
+use crate::workload::template_edit::LWS_TEMPLATES;
 
 /// The annotations that have an effect on a set, but none in a pod template.
 const NOT_FOR_TEMPLATES: [&str; 7] = [
@@ -109,7 +109,7 @@ mod tests {
         let spec = json!({"leaderWorkerTemplate": group});
         let role = json!({"name": "a", "spec": spec});
         [spec, json!({"roles": [role]})].map(|spec| {
-            crate::revision::without_nulls(&json!({"metadata": metadata, "spec": spec}))
+            lws_resources::templates::without_nulls(&json!({"metadata": metadata, "spec": spec}))
         })
     }
 

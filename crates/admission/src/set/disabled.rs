@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use lws_api::extensions::specs;
+use lws_model::json::raw;
+use lws_model::{DisabledFeatures, ErrorList, Kind};
 use serde_json::Value;
 
-use crate::admission::object::{SubmittedMetadata, decode_stored};
-use crate::model::json::raw;
-use crate::model::{DisabledFeatures, ErrorList, Kind};
+use crate::object::{SubmittedMetadata, decode_stored};
 
 /// Returns the path of each field of a set's `spec` that needs a disabled feature, with the name of
 /// the feature gate.
@@ -76,11 +76,11 @@ fn has_disruption_policy(spec: &Value) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use lws_model::Capabilities;
     use serde_json::json;
 
     use super::*;
-    use crate::admission::set::{disaggregatedset, lws};
-    use crate::model::Capabilities;
+    use crate::set::{disaggregatedset, lws};
 
     const ALL: DisabledFeatures = DisabledFeatures {
         claim_deletion: true,

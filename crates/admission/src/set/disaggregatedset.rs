@@ -17,6 +17,8 @@ use lws_api::disaggregatedset::{DisaggregatedSetSpec, MAX_ROLES, MAX_SUB_ROLES};
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::annotation::OVERRIDES;
 use lws_api::names::ds_label;
+use lws_model::json::raw;
+use lws_model::{Capabilities, ErrorList};
 use serde_json::Value;
 
 use self::names::ScalerNames;
@@ -24,9 +26,7 @@ use self::role::RoleView;
 use super::lws::rollout::CONFIGURATION_PATH;
 use super::lws::{LwsView, RoleContext};
 use super::{compute_domain, disabled, lws, misspelled_keys, pause};
-use crate::admission::object::{SubmittedMetadata, decode, decode_stored, is_terminating};
-use crate::model::json::raw;
-use crate::model::{Capabilities, ErrorList};
+use crate::object::{SubmittedMetadata, decode, decode_stored, is_terminating};
 
 /// Validates a DisaggregatedSet on create (`old` is `None`) or update.
 ///

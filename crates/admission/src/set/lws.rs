@@ -26,6 +26,8 @@ pub use defaults::{default, default_roles};
 pub use failure_policy::startup_probe_seconds;
 pub(super) use identity::{MAX_LABEL_LENGTH, REVISION_SUFFIX_LENGTH, hash_suffix_length};
 use lws_api::names::annotation;
+use lws_model::json::raw;
+use lws_model::{Capabilities, ErrorList};
 pub use metadata::validate_metadata;
 pub(super) use metadata::{DNS_LABEL, check_annotations, check_labels};
 pub(super) use placement::{
@@ -38,9 +40,7 @@ pub use view::{KUEUE_PARENT, KUEUE_QUEUE};
 pub(super) use view::{LwsView, TEMPLATE_PATH};
 
 use super::{compute_domain, disabled, misspelled_keys, pause};
-use crate::admission::object::{SubmittedMetadata, decode, decode_stored, is_terminating};
-use crate::model::json::raw;
-use crate::model::{Capabilities, ErrorList};
+use crate::object::{SubmittedMetadata, decode, decode_stored, is_terminating};
 
 /// Annotations that are validated together with the spec.
 const SPEC_ANNOTATIONS: [&str; 8] = [

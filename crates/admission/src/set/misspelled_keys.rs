@@ -6,11 +6,10 @@
 use std::collections::BTreeSet;
 
 use lws_api::names::{DS_GROUP, GROUP_READY, annotation, ds_annotation, ds_label, label};
+use lws_model::ErrorList;
+use lws_model::json::raw;
 use serde_json::Value;
 use strsim::osa_distance;
-
-use crate::model::ErrorList;
-use crate::model::json::raw;
 
 const LWS_DOMAIN: &str = "leaderworkerset.sigs.k8s.io";
 /// Rules for detecting a misspelled domain in a label or annotation key: the domain's first DNS

@@ -15,13 +15,13 @@ mod removal;
 
 use lws_api::disaggregatedset::MAX_ROLES;
 use lws_api::names::annotation::OVERRIDES;
+use lws_model::json::raw;
+use lws_model::state::Annotated as _;
+use lws_model::{ErrorList, Kind};
 use serde_json::Value;
 
 use self::parse::Overrides;
-use crate::admission::object::controller_name;
-use crate::model::json::raw;
-use crate::model::state::Annotated as _;
-use crate::model::{ErrorList, Kind};
+use crate::object::controller_name;
 
 /// The field manager of `kubectl apply` without `--server-side`.
 const CLIENT_SIDE_APPLY: &str = "kubectl-client-side-apply";

@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 
 use lws_api::names::{annotation, ds_annotation, ds_label};
+use lws_model::ErrorList;
+use lws_model::json::raw;
 use serde_json::Value;
-
-use crate::model::ErrorList;
-use crate::model::json::raw;
 
 /// Validates the `paused` annotations of a LeaderWorkerSet, if the request adds or changes them.
 pub(super) fn check_lws(new: &Value, old: Option<&Value>, errors: &mut ErrorList) {

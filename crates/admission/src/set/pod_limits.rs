@@ -2,10 +2,9 @@
 //! Kubernetes' own controllers. The StatefulSet controller allocates a slot for each replica.
 
 use lws_api::leaderworkerset::MAX_SET_PODS;
+use lws_model::ErrorList;
+use lws_model::json::{list_at, raw};
 use serde_json::Value;
-
-use crate::model::ErrorList;
-use crate::model::json::{list_at, raw};
 
 /// The most pods in a group.
 const MAX_GROUP_PODS: i64 = 100_000;

@@ -13,14 +13,14 @@ use std::iter;
 use jiff::{SignedDuration, Timestamp};
 use lws_api::disaggregatedset::MAX_ROLES;
 use lws_api::names::annotation::{RESTARTED_AT, UNDONE_VERSION};
+use lws_model::json::{list_at, list_at_mut, raw};
+use lws_model::state::Annotated as _;
+use lws_resources::templates::ds_hash;
 use serde_json::{Value, json};
 
 use super::copied_annotations::keep_stored;
-use crate::admission::object::stored_role;
-use crate::admission::workload::template_edit::LWS_TEMPLATES;
-use crate::model::json::{list_at, list_at_mut, raw};
-use crate::model::state::Annotated as _;
-use crate::revision::ds_hash;
+use crate::object::stored_role;
+use crate::workload::template_edit::LWS_TEMPLATES;
 
 /// Returns the `restartedAt` time for a new restart of either kind of set. That is `now`, or one
 /// second after the last restart if that is later, because admission ignores an earlier time.

@@ -10,12 +10,11 @@
 use std::collections::HashSet;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use lws_model::FieldError;
+use lws_model::FieldErrorType::{Duplicate, Invalid, Required, TooFew, TooMany, Unsupported};
 use regex::Regex;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
-
-use crate::model::FieldError;
-use crate::model::FieldErrorType::{Duplicate, Invalid, Required, TooFew, TooMany, Unsupported};
 
 /// The ways in which an object differs from its schema.
 #[derive(Debug, Default)]

@@ -4,10 +4,9 @@
 //! gets the form that Go would write. A value that the schema accepts stays as it is, so that
 //! GitOps tools find no difference from the manifest.
 
+use lws_model::{Kind, Quantity};
+use lws_resources::templates::go_json::field_type;
 use serde_json::{Value, json};
-
-use crate::model::{Kind, Quantity};
-use crate::revision::go_json::field_type;
 
 /// Repairs the spec of a set of this `kind`.
 pub fn repair(kind: Kind, set: &mut Value) {

@@ -6,12 +6,12 @@ use lws_api::leaderworkerset::LeaderWorkerTemplate;
 use lws_api::names::annotation::{
     VOLCANO_HIGHEST_TIER_ALLOWED, VOLCANO_QUEUE_NAME, VOLCANO_TOPOLOGY_MODE,
 };
-
-use crate::admission::formats::is_dns1123_subdomain;
-use crate::gang_scheduling::volcano::annotations::{
+use lws_gangs::volcano::annotations::{
     AnnotationSource, TOPOLOGY_MODES, TopologyError, VolcanoAnnotations,
 };
-use crate::model::ErrorList;
+use lws_model::ErrorList;
+
+use crate::formats::is_dns1123_subdomain;
 
 /// The places where the Volcano annotations of a LeaderWorkerSet or a role can be set.
 pub(super) struct AnnotatedGroup<'a> {
@@ -81,16 +81,16 @@ fn pairs(map: &BTreeMap<String, String>) -> impl Iterator<Item = (&str, &str)> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{Value, json};
-
-    use crate::admission::fixture::summaries;
-    use crate::admission::set::{disaggregatedset, lws};
-    use crate::model::Kind;
-    use crate::testing::{controlled_by, manifest, merged, native, volcano};
     use lws_api::names::annotation::{
         VOLCANO_HIGHEST_TIER as TIER, VOLCANO_HIGHEST_TIER_ALLOWED as TIER_ALLOWED,
         VOLCANO_QUEUE_NAME as QUEUE, VOLCANO_TOPOLOGY_MODE as MODE,
     };
+    use lws_fixtures::{controlled_by, manifest, merged, native, volcano};
+    use lws_model::Kind;
+    use serde_json::{Value, json};
+
+    use crate::fixture::summaries;
+    use crate::set::{disaggregatedset, lws};
 
     const WORKER: &str = "spec.leaderWorkerTemplate.workerTemplate.";
 

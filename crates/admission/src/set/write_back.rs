@@ -10,12 +10,12 @@ use json_patch::Patch;
 use lws_api::extensions::{added_fields, specs};
 use lws_api::names::FIELD_MANAGER;
 use lws_api::names::annotation::OVERRIDES;
+use lws_model::json::raw;
+use lws_model::{ErrorList, Kind, state};
 use serde_json::{Map, Value, json};
 
 use super::overrides;
-use crate::admission::object::is_terminating;
-use crate::model::json::raw;
-use crate::model::{ErrorList, Kind, state};
+use crate::object::is_terminating;
 
 /// The field managers that send only what they mean to change. If they remove an annotation, it is
 /// not restored.
@@ -111,10 +111,10 @@ pub(super) fn warn_of_removed_fields(
 mod tests {
     use lws_api::extensions::{EXTENSIONS, PLACEMENT_POLICY};
     use lws_api::names::annotation::GROUP_RESTART_COUNTS;
+    use lws_model::Capabilities;
 
     use super::*;
-    use crate::admission::set;
-    use crate::model::Capabilities;
+    use crate::set;
 
     fn annotations_after(sent: Value, stored: &Value, field_manager: &str) -> Value {
         let mut new = json!({"metadata": sent});

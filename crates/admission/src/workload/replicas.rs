@@ -6,11 +6,10 @@
 //! finishes loading.
 
 use lws_api::names::{ds_label, label};
+use lws_model::json::raw;
+use lws_model::{Kind, Meta, wire};
 use serde::Deserialize;
 use serde_json::Value;
-
-use crate::model::json::raw;
-use crate::model::{Kind, Meta, wire};
 
 /// Returns whether an update of an object or of its Scale changes `spec.replicas`.
 pub fn is_changed(new: &Value, old: &Value) -> bool {
@@ -63,10 +62,10 @@ pub fn validate(kind: Kind, object: &Meta) -> Result<(), String> {
 
 #[cfg(test)]
 mod tests {
+    use lws_fixtures::{controlled_by, merged};
     use serde_json::json;
 
     use super::*;
-    use crate::testing::{controlled_by, merged};
 
     #[test]
     fn only_live_children_of_a_set_are_denied() {

@@ -22,19 +22,19 @@ use json_patch::jsonptr::{Pointer, PointerBuf};
 use json_patch::{AddOperation, Patch, PatchOperation, RemoveOperation};
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::{GROUP_READY, annotation, ds_annotation, ds_label, label};
+use lws_model::Kind;
+use lws_model::json::{list_at, raw};
+use lws_model::state::Annotated as _;
+use lws_model::state::compute_domain::is_per_group;
+use lws_resources::revision::{revision_data, with_compute_domains};
+use lws_resources::templates::normalize;
 use serde_json::{Value, json};
 
-use crate::admission::object::{controller_name, decode_stored, is_terminating};
-use crate::admission::requester;
-use crate::model::Kind;
-use crate::model::json::{list_at, raw};
-use crate::model::state::Annotated as _;
-use crate::model::state::compute_domain::is_per_group;
-use crate::resources::revision::{revision_data, with_compute_domains};
-use crate::revision::normalize;
+use crate::object::{controller_name, decode_stored, is_terminating};
+use crate::requester;
 
 const TEMPLATE: &str = "/spec/template";
-pub(in crate::admission) const LWS_TEMPLATES: [&str; 2] = [
+pub(crate) const LWS_TEMPLATES: [&str; 2] = [
     "/spec/leaderWorkerTemplate/leaderTemplate",
     "/spec/leaderWorkerTemplate/workerTemplate",
 ];

@@ -1,13 +1,13 @@
 //! Rejected pods count against their node from the moment at which they are observed.
 
 use lws_api::names::{annotation, ds_label};
+use lws_fixtures::{Builder, NOW, at, disaggregated_set, key, lws, node, secs};
+use lws_model::{Ds, KUEUE_TIMEOUT, Lws, Pod};
 use serde_json::{Value, json};
 
+use super::CacheExt;
 use super::{leader, worker, worker_sts};
-use crate::cache::{Cache, TOMBSTONE_TTL};
-use crate::model::{Ds, KUEUE_TIMEOUT, Lws, Pod};
-use crate::policies::faulty_nodes::AvoidedNodes;
-use crate::testing::{self, Builder, CacheExt, NOW, at, disaggregated_set, key, lws, node, secs};
+use crate::{Cache, TOMBSTONE_TTL};
 
 const REJECTION: &str = "UnexpectedAdmissionError";
 
@@ -40,10 +40,12 @@ fn failed(pod: Builder<Pod>, reason: &str) -> Builder<Pod> {
         .status(json!({"phase": "Failed", "reason": reason}))
 }
 
-fn avoided_by(cache: &Cache, name: &str, second: i64) -> Vec<String> {
-    let avoided = AvoidedNodes::of(cache.lws(&key(name)).unwrap(), "r", cache, at(second));
-    let nodes = avoided.ranking.iter().flatten();
-    nodes.map(|node| node.meta.key.name.to_string()).collect()
+/// Returns the nodes of each failure in the log of a set.
+fn failed_nodes(cache: &Cache, name: &str) -> Vec<String> {
+    let log = cache.failure_log_for(cache.lws(&key(name)).unwrap());
+    let failures = log.into_iter().flat_map(|it| it.failures.into_values());
+    let nodes = failures.flat_map(|it| it.nodes.into_iter().chain([it.node]));
+    nodes.filter(|it| !it.is_empty()).collect()
 }
 
 fn count(cache: &Cache) -> usize {
@@ -52,16 +54,16 @@ fn count(cache: &Cache) -> usize {
 }
 
 #[test]
-fn third_rejection_steers_the_next_pod_before_anything_is_stored() {
+fn each_rejection_counts_before_anything_is_stored() {
     let mut cache = cache_with(avoiding());
     let triggers = cache.put(failed(worker(0), REJECTION));
     assert!(triggers.capacity.contains(&key("")));
     cache.delete(failed(worker(0), REJECTION).terminating());
     assert_eq!(count(&cache), 1);
     cache.put(failed(worker(0).uid("replacement"), REJECTION));
-    assert!(avoided_by(&cache, "x", 0).is_empty());
+    assert_eq!(count(&cache), 2);
     cache.put(failed(leader(0), "OutOfnvidia.com/gpu"));
-    assert_eq!(avoided_by(&cache, "x", 0), ["bad"]);
+    assert_eq!(failed_nodes(&cache, "x"), ["bad"; 3]);
 }
 
 #[test]
@@ -102,7 +104,7 @@ fn other_failures_do_not_count() {
 }
 
 #[test]
-fn stored_rejection_counts_once_and_expires() {
+fn stored_rejection_counts_once() {
     let mut cache = cache_with(avoiding());
     cache.put(failed(worker(0), REJECTION));
     cache.put(failed(worker(1), REJECTION));
@@ -112,8 +114,7 @@ fn stored_rejection_counts_once_and_expires() {
     // The pod watch of a standby can be behind its other watches.
     cache.put(failed(worker(2), REJECTION));
     assert!(cache.unstored_failures.is_empty());
-    assert_eq!(avoided_by(&cache, "x", 86_399), ["bad"]);
-    assert!(avoided_by(&cache, "x", 86_400).is_empty());
+    assert_eq!(failed_nodes(&cache, "x"), ["bad"; 3]);
 }
 
 #[test]
@@ -161,8 +162,8 @@ fn all_children_of_a_ds_share_its_log() {
     cache.put(failed(worker(1), REJECTION));
     let triggers = cache.put(failed(worker(2), REJECTION));
     assert!(triggers.capacity.contains(&key("")));
-    assert_eq!(avoided_by(&cache, "other-role", 0), ["bad"]);
-    assert!(avoided_by(&cache, "of-an-earlier-ds", 0).is_empty());
+    assert_eq!(failed_nodes(&cache, "other-role"), ["bad"; 3]);
+    assert!(failed_nodes(&cache, "of-an-earlier-ds").is_empty());
 }
 
 fn stopped_by_kueue(pod: Builder<Pod>, reason: &str) -> Builder<Pod> {
@@ -190,10 +191,10 @@ fn timeout_of_kueue_is_one_missed_deadline_of_the_whole_group() {
     let policy = json!({"capacityPolicy": {"avoidNodes": {"afterFailures": 2}}});
     let mut cache = cache_with(avoiding().spec(policy));
     cache.put(node("other"));
-    cache.put(testing::worker_sts("x", 0));
+    cache.put(lws_fixtures::worker_sts("x", 0));
     let pods = [
-        (testing::leader("x", 0), "other"),
-        (testing::worker("x", 0, 1), "bad"),
+        (lws_fixtures::leader("x", 0), "other"),
+        (lws_fixtures::worker("x", 0, 1), "bad"),
     ]
     .map(|(pod, node)| {
         pod.size(2)
@@ -208,7 +209,7 @@ fn timeout_of_kueue_is_one_missed_deadline_of_the_whole_group() {
         cache.put(stopped_by_kueue(pod, KUEUE_TIMEOUT));
     }
     assert_eq!(count(&cache), 1);
-    assert_eq!(avoided_by(&cache, "x", 0), ["bad", "other"]);
+    assert_eq!(failed_nodes(&cache, "x"), ["bad", "other"]);
 }
 
 #[test]

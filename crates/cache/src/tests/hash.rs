@@ -1,8 +1,9 @@
 //! Enqueued keys and lookups for the LeaderWorkerSet `x` with `groupIdentity: Hash`.
 
+use lws_fixtures::{deployment, lws, replica_set, service};
+
 use super::triggers::enqueued;
 use super::*;
-use crate::testing::{applied, deleted, deployment, lws, relisted, replica_set, service};
 
 /// Starts the leader `x-<group>` of ReplicaSet `rs`.
 fn hash_leader(group: &str) -> Builder<Pod> {

@@ -1,10 +1,10 @@
 use std::time::Duration;
 
+use lws_model::{Ds, VolumeClaim};
 use serde_json::Value;
 
 use super::*;
-use crate::cache::TOMBSTONE_TTL;
-use crate::model::{Ds, VolumeClaim};
+use crate::TOMBSTONE_TTL;
 
 const KUBERNETES: &str = "kube-controller-manager";
 
@@ -14,7 +14,7 @@ fn policy(when_deleted: &str) -> Value {
 }
 
 fn set(when_deleted: &str) -> Builder<Lws> {
-    testing::lws("x").spec(policy(when_deleted))
+    lws_fixtures::lws("x").spec(policy(when_deleted))
 }
 
 fn child() -> Builder<Lws> {
@@ -25,13 +25,13 @@ fn child() -> Builder<Lws> {
 
 fn parent(when_deleted: &str, generation: i64) -> Builder<Ds> {
     let role = json!({"name": "a", "spec": policy(when_deleted)});
-    let ds = testing::disaggregated_set("pd").spec(json!({"roles": [role]}));
+    let ds = lws_fixtures::disaggregated_set("pd").spec(json!({"roles": [role]}));
     ds.generation(generation)
 }
 
 fn claim(writers: &[&str]) -> Builder<VolumeClaim> {
     let entries = Vec::from_iter(writers.iter().map(|it| json!({"manager": it})));
-    testing::leader_claim("x").metadata(json!({"managedFields": entries}))
+    lws_fixtures::leader_claim("x").metadata(json!({"managedFields": entries}))
 }
 
 /// Delivers one watch event, or lets the record of a deleted set expire.

@@ -1,7 +1,8 @@
 //! Updates that trigger no reconcile, and similar ones that do. [`super`] explains the fixtures.
 
+use lws_model::state::RestartCounts;
+
 use super::*;
-use crate::model::state::RestartCounts;
 
 /// Builds a cache with the leader and worker StatefulSet of group 0.
 fn group() -> Cache {
@@ -148,7 +149,7 @@ fn worker_readiness_is_counted_from_pods_without_a_stateful_set_status() {
 fn worker_counts_as_ready_while_only_an_ignored_container_is_down() {
     let rules = json!([{"action": "Ignore", "containerNames": ["log"]}]);
     let mut cache = group();
-    cache.put(testing::lws("x").spec(json!({"failurePolicy": {"rules": rules}})));
+    cache.put(lws_fixtures::lws("x").spec(json!({"failurePolicy": {"rules": rules}})));
     for (version, unready, expected) in [(2, "log", true), (3, "main", false), (4, "log", true)] {
         let containers = ["main", "log"]
             .map(|name| json!({"name": name, "restartCount": 0, "ready": name != unready}));
@@ -164,7 +165,7 @@ fn worker_counts_as_ready_while_only_an_ignored_container_is_down() {
 fn any_edit_but_scaling_triggers_the_running_groups() {
     let triggers_group = |edited: Builder<Lws>| {
         let mut cache = group();
-        cache.put(testing::lws("x"));
+        cache.put(lws_fixtures::lws("x"));
         cache.put(edited.version(2)).groups.contains(&key("x-0"))
     };
     for (spec, expected) in [
@@ -174,15 +175,17 @@ fn any_edit_but_scaling_triggers_the_running_groups() {
         (json!({"replicas": 7, "capacityPolicy": {}}), true),
         (json!({"replicas": 7}), false),
     ] {
-        let edited = testing::lws("x").spec(spec.clone());
+        let edited = lws_fixtures::lws("x").spec(spec.clone());
         assert_eq!(triggers_group(edited), expected, "{spec}");
     }
-    assert!(triggers_group(testing::lws("x").annotation("any", "value")));
+    assert!(triggers_group(
+        lws_fixtures::lws("x").annotation("any", "value")
+    ));
 }
 
 #[test]
 fn restart_counts_trigger_a_running_group_only_when_they_are_corrected() {
-    let with = |counts| testing::lws("x").annotation(RestartCounts::ANNOTATIONS[0], counts);
+    let with = |counts| lws_fixtures::lws("x").annotation(RestartCounts::ANNOTATIONS[0], counts);
     for (old, expected) in [("{}", false), ("null", true)] {
         let mut cache = group();
         cache.put(with(old));

@@ -1,4 +1,4 @@
-//! Property tests with arbitrary sequences of pod events. A [tombstone](crate::cache::Tombstone) is
+//! Property tests with arbitrary sequences of pod events. A [tombstone](crate::Tombstone) is
 //! the record of a deleted worker.
 
 use std::collections::BTreeMap;
@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 
 use super::*;
-use crate::cache::Triggers;
 
 /// The parameters of a pod, with enough variety to move it between all indexes.
 #[derive(Clone, Debug, PartialEq)]

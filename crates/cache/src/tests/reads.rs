@@ -1,9 +1,10 @@
 //! Lookups, and the detection of observed writes. [`super`] explains the fixtures.
 
+use lws_fixtures::{claim, service};
+use lws_model::{Kind, Target, Uid};
+use lws_plan::outcome::{Expectation, Written};
+
 use super::*;
-use crate::model::{Kind, Target, Uid};
-use crate::plan::outcome::{Expectation, Written};
-use crate::testing::{claim, service};
 
 #[test]
 fn finds_objects_by_label_name_and_uid() {
@@ -225,9 +226,9 @@ fn relist_shares_only_unchanged_objects_with_the_cache() {
     let changed = leader(0).terminating().build();
     assert_eq!(*changed.clone().share(&cache), changed);
 
-    cache.put(testing::deployment("x"));
+    cache.put(lws_fixtures::deployment("x"));
     let cached = cache.deployment(&key("x")).unwrap();
-    let listed = testing::deployment("x").build();
+    let listed = lws_fixtures::deployment("x").build();
     assert!(Arc::ptr_eq(cached, &listed.share(&cache)));
 }
 

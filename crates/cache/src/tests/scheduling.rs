@@ -1,11 +1,13 @@
 //! The grace period of unneeded PodGroups.
 
+use lws_fixtures::{Builder, at, key};
+use lws_model::{PodGroup, Uid};
+
+use super::CacheExt;
 use super::{Cache, leader};
-use crate::model::{PodGroup, Uid};
-use crate::testing::{self, Builder, CacheExt, at, key};
 
 fn pod_group() -> Builder<PodGroup> {
-    testing::pod_group("g")
+    lws_fixtures::pod_group("g")
         .uid("group")
         .of_lws("x")
         .controlled_by("LeaderWorkerSet", "x", "x-uid")

@@ -3,9 +3,8 @@
 use std::time::Duration;
 
 use super::*;
-use crate::cache::TOMBSTONE_TTL;
-use crate::cache::pods::MAX_TOMBSTONES;
-use crate::testing::{applied, deleted, relisted};
+use crate::TOMBSTONE_TTL;
+use crate::pods::MAX_TOMBSTONES;
 
 /// Returns the pod name, pod UID and leader UID of each tombstone of group 0.
 fn tombstones(cache: &Cache) -> Vec<(String, String, Option<String>)> {
@@ -230,7 +229,7 @@ fn tombstones_of_a_group_are_limited() {
     let mut cache = Cache::default();
     cache.put(leader(0).size(1000));
     for ordinal in 1..1000 {
-        let worker = testing::worker("x", 0, ordinal).size(1000);
+        let worker = lws_fixtures::worker("x", 0, ordinal).size(1000);
         cache.put(worker.clone());
         cache.delete(worker);
     }

@@ -1,12 +1,11 @@
 //! The keys that each watch event enqueues. [`super`] explains the fixtures.
 
-use super::*;
-use crate::cache::Triggers;
-use crate::model::state::replacements::{self, Cause, Milestone, Replacement, State};
-use crate::testing::{
-    applied, at, deleted, lws, native, node, owner, relisted, service, stateful_set, volcano,
-    volcano_group, workload,
+use lws_fixtures::{
+    at, lws, native, node, owner, service, stateful_set, volcano, volcano_group, workload,
 };
+use lws_model::state::replacements::{self, Cause, Milestone, Replacement, State};
+
+use super::*;
 
 /// Builds the triggers for these LeaderWorkerSets and for the groups of these leader pods.
 pub(super) fn enqueued(lws: &[&str], groups: &[&str]) -> Triggers {
@@ -400,7 +399,7 @@ fn exited_hash_pod_with_a_finalizer_triggers_the_lws_of_a_gated_leader() {
         (vec![], 0, false),
     ] {
         let mut cache = Cache::default();
-        cache.put(crate::testing::lws("x"));
+        cache.put(lws_fixtures::lws("x"));
         cache.relist([leader(1).hash_identity().gated(), terminating()]);
         let metadata =
             serde_json::json!({"finalizers": finalizers, "deletionGracePeriodSeconds": grace});

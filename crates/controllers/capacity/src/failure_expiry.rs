@@ -8,16 +8,15 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use lws_api::capacity::{AvoidNodes, MAX_AFTER_FAILURES, MAX_NODE_FAILURES, NodeFailure};
 use lws_api::names::label;
+use lws_cache::Cache;
+use lws_model::Timers;
+use lws_model::state::failure_log::FailureLog;
+use lws_model::{Kind, Lws, Pod, clock};
+use lws_plan::events::{Action, Event, Reference};
+use lws_plan::{OnError, Reason, Step};
+use lws_policies::faulty_nodes::{NodeRanking, explain_avoided_nodes, has_expired};
+use lws_status::patch::patch_failure_log;
 use serde_json::{Value, json};
-
-use crate::cache::Cache;
-use crate::model::Timers;
-use crate::model::state::failure_log::FailureLog;
-use crate::model::{Kind, Lws, Pod, clock};
-use crate::plan::events::{Action, Event, Reference};
-use crate::plan::{OnError, Reason, Step};
-use crate::policies::faulty_nodes::{NodeRanking, explain_avoided_nodes, has_expired};
-use crate::status::patch::patch_failure_log;
 
 /// The maximum number of node names in all entries of `status.nodeFailures` together.
 const MAX_STORED_NAMES: usize = 1_000;

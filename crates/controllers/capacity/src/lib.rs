@@ -12,6 +12,8 @@
 //! 3. `failure_expiry` removes old node failures, and reports the nodes that new pods avoid.
 //! 4. `reconcile` builds the writes.
 
+#![deny(missing_docs)]
+
 mod failure_expiry;
 mod reclaims;
 mod reconcile;

@@ -13,10 +13,10 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use lws_api::capacity::{MAX_AVOIDED_DOMAINS, ReclaimStatus, ReclaimedGroup};
 use lws_api::names::label;
+use lws_model::state::{UidBinding, reclaims};
 
 use super::snapshot::{CapacitySnapshot, PendingSet, ReclaimStage};
 use super::verdict::{Choice, ReclaimVerdict};
-use crate::model::state::{UidBinding, reclaims};
 
 /// Returns the next `status.reclaims` of the set `own`.
 pub(super) fn next_status(

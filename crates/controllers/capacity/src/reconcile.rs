@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use lws_api::capacity::ReclaimStatus;
+use lws_model::Timers;
+use lws_model::{Kind, Lws, Target};
+use lws_plan::{Intent, OnError, Plan, Precondition, Reason, Step};
+use lws_status::patch::replace_reclaims;
 
 use super::snapshot::CapacitySnapshot;
 use super::verdict::{self, ReclaimVerdict};
 use super::{failure_expiry, reclaims};
-use crate::model::Timers;
-use crate::model::{Kind, Lws, Target};
-use crate::plan::{Intent, OnError, Plan, Precondition, Reason, Step};
-use crate::status::patch::replace_reclaims;
 
 /// The longest requeue delay while a set lacks capacity. The controller must poll, because changes
 /// to revisions, StatefulSets and nodes do not trigger it.

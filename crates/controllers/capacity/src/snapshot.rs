@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use lws_api::capacity::ReclaimedGroup;
+use lws_cache::Cache;
+use lws_model::state::reclaims;
+use lws_model::{Group, Lws, Placement, Pod};
+use lws_policies::capacity::pending_groups::{PendingGroup, pending_groups, reclaimable};
+use lws_policies::capacity::{CapacityDemand, Shortages, UnscheduledRole};
+use lws_policies::disruption::surge_evictions::eviction_surge_of;
 
 use super::failure_expiry::LogSnapshot;
-use crate::cache::Cache;
-use crate::controllers::pending_groups::{PendingGroup, pending_groups, reclaimable};
-use crate::model::state::reclaims;
-use crate::model::{Group, Lws, Placement, Pod};
-use crate::policies::capacity::{CapacityDemand, Shortages, UnscheduledRole};
-use crate::policies::disruption::surge_evictions::eviction_surge_of;
 
 /// The state of `capacityPolicy` in one namespace.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -10,12 +10,12 @@ use std::time::Duration;
 use jiff::Timestamp;
 use lws_api::capacity::MAX_RECLAIMED_GROUPS;
 use lws_api::leaderworkerset::GroupIdentity;
+use lws_model::state::{self, reclaims};
+use lws_model::{Group, Lws, Pod, Uid};
+use lws_policies::capacity::pending_groups::{DeviceRequests, PendingGroup, Share};
+use lws_policies::capacity::{Amounts, CapacityDemand, Lack, SETTLE_TIME};
 
 use super::snapshot::{CapacitySnapshot, PendingSet, ReclaimStage};
-use crate::controllers::pending_groups::{DeviceRequests, PendingGroup, Share};
-use crate::model::state::{self, reclaims};
-use crate::model::{Group, Lws, Pod, Uid};
-use crate::policies::capacity::{Amounts, CapacityDemand, Lack, SETTLE_TIME};
 
 /// Whether to delete a group of the namespace now, in order to reclaim its capacity.
 #[derive(Debug)]

@@ -7,11 +7,11 @@ use std::collections::BTreeSet;
 
 use lws_api::names::ds_annotation::{CANARY_ADMITTED_REPLICAS, CANARY_STABLE};
 use lws_api::rollout_strategy::CanaryStatus;
+use lws_plan::metadata_patch::MetadataPatch;
 use serde_json::Value;
 
 use super::children::DsChild;
 use super::snapshot::DsSnapshot;
-use crate::plan::metadata_patch::MetadataPatch;
 
 /// Returns `status.canary`, which is present while a slice has a baseline.
 pub(super) fn status(snapshot: &DsSnapshot) -> Option<CanaryStatus> {

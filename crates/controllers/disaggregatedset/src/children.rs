@@ -7,10 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use lws_api::names::{ds_annotation, ds_label};
-
-use crate::model::{Lws, Uid, state};
-use crate::plan::batch::BATCH_SIZE;
-use crate::resources::child_lws;
+use lws_model::{Lws, Uid, state};
+use lws_plan::batch::BATCH_SIZE;
+use lws_resources::child_lws;
 
 /// Annotations that record a child's sub-roles.
 const SUB_ROLE_ANNOTATIONS: [&str; 4] = [
@@ -185,11 +184,11 @@ pub fn newest_first<'a>(
 
 #[cfg(test)]
 mod tests {
+    use lws_fixtures::annotated;
     use serde_json::json;
 
     use super::*;
-    use crate::controllers::disaggregatedset::tests::fixture::{child, lws};
-    use crate::testing::annotated;
+    use crate::tests::fixture::{child, lws};
 
     #[test]
     fn slice_label_must_be_a_number_without_sign_or_leading_zeros() {

@@ -13,13 +13,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use lws_api::names::{annotation, ds_label, label};
+use lws_cache::Cache;
+use lws_model::{Ds, Kind, RetentionPolicy, VolumeClaim, state};
+use lws_plan::metadata_patch::MetadataPatch;
+use lws_plan::{Intent, OnError, Purpose, Reason, Step};
+use lws_policies::claim_retention::{self, is_deleted_with};
 
 use super::children::{DsChild, DsChildren};
-use crate::cache::Cache;
-use crate::controllers::claim_retention::{self, is_deleted_with};
-use crate::model::{Ds, Kind, RetentionPolicy, VolumeClaim, state};
-use crate::plan::metadata_patch::MetadataPatch;
-use crate::plan::{Intent, OnError, Purpose, Reason, Step};
 
 /// The PersistentVolumeClaims of a DisaggregatedSet, as seen in the cache.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -248,14 +248,12 @@ pub(super) fn delete(ds: &Ds, claim: &VolumeClaim, reason: Reason, cause: &str) 
 #[cfg(test)]
 mod tests {
     use jiff::Timestamp;
-
+    use lws_fixtures::{CacheExt, leader_claim, owner};
     use serde_json::json;
 
     use super::*;
-
-    use crate::controllers::disaggregatedset::tests::fixture::{built_child, nginx};
-    use crate::controllers::disaggregatedset::{observe, plan};
-    use crate::testing::{CacheExt, leader_claim, owner};
+    use crate::tests::fixture::{built_child, nginx};
+    use crate::{observe, plan};
 
     #[test]
     fn child_is_not_deleted_while_it_owns_a_claim() {

@@ -2,27 +2,13 @@
 
 use lws_api::disaggregatedset::DisaggregatedSetStatus;
 use lws_api::names::{ds_annotation, ds_label};
+use lws_model::Ds;
+use lws_plan::events::{Action, Event};
+use lws_status::conditions::{NODE_LOST, PODS_FAILING, PODS_STUCK, REPLICA_FAILURE, find_changed};
+use lws_status::progress::DEADLINE_EXCEEDED;
 
 use super::children::DsChild;
 use super::targets::ScalingUnit;
-use crate::model::{Ds, Kind, RoleScaler};
-use crate::plan::events::{Action, Event, Reference};
-use crate::status::conditions::{
-    NODE_LOST, PODS_FAILING, PODS_STUCK, REPLICA_FAILURE, find_changed,
-};
-use crate::status::progress::DEADLINE_EXCEEDED;
-
-impl From<&RoleScaler> for Reference {
-    fn from(scaler: &RoleScaler) -> Self {
-        Self::of(Kind::RoleScaler, &scaler.meta)
-    }
-}
-
-impl From<&Ds> for Reference {
-    fn from(ds: &Ds) -> Self {
-        Self::of(Kind::DisaggregatedSet, &ds.meta)
-    }
-}
 
 pub(super) fn rollout_started(ds: &Ds, slice: u32, revision: &str) -> Event {
     let message = format!("Started rolling update of slice {slice} to revision {revision}");

@@ -1,6 +1,8 @@
 //! The DisaggregatedSet controller.
 //!
-//! It manages one [child](children::DsChild) LeaderWorkerSet per slice, revision and role.
+//! It manages one [child](children::DsChild) LeaderWorkerSet per slice, revision and role. It
+//! scales them, and leaves their groups to the LeaderWorkerSet controller.
+//!
 //! [`observe`] takes a snapshot of the cache, [`plan()`] decides the writes, and [`plan_status`]
 //! derives the status from their outcome. See `docs/design/disaggregatedset.md` for examples.
 //!
@@ -30,6 +32,8 @@
 //!
 //! `sub_roles/` and `scale_delay.rs` matter only for roles that have sub-roles.
 
+#![deny(missing_docs)]
+
 mod canary;
 pub mod children;
 mod claims;
@@ -57,7 +61,7 @@ pub use output::DsPlan;
 pub use reconcile::plan;
 pub use scale_delay::ScaleDelays;
 pub use snapshot::{DsSnapshot, observe};
-pub(crate) use snapshot::{capture, resolve_target};
+pub use snapshot::{capture, resolve_target};
 pub use status::plan_status;
 
 #[cfg(test)]

@@ -3,10 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use lws_model::{Ds, state};
+
 use super::children::{DsChild, DsChildren};
 use super::sub_roles;
 use super::targets::{RoleLimits, RoleTarget, ScalingUnit};
-use crate::model::{Ds, state};
 
 /// The effective `maxUnavailable` by `role` or `role/subRole`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -72,12 +73,12 @@ fn keys(child: &DsChild) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use lws_api::names::ds_annotation;
+    use lws_fixtures::annotated;
     use serde_json::json;
 
     use super::*;
-    use crate::controllers::disaggregatedset::targets::{desired_roles, targets};
-    use crate::controllers::disaggregatedset::tests::fixture::{child, ds_with, owned};
-    use crate::testing::annotated;
+    use crate::targets::{desired_roles, targets};
+    use crate::tests::fixture::{child, ds_with, owned};
 
     #[test]
     fn recorded_max_unavailable_stays_while_a_child_has_the_role() {

@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
+use lws_plan::Plan;
+use lws_status::template_check::Rejection;
+
 use super::scale_delay::ScaleDelays;
 use super::scalers::Scalers;
 use super::targets::DesiredRole;
-use crate::plan::Plan;
-use crate::status::template_check::Rejection;
 
 /// The writes of one reconcile, and the input for the status that follows them.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -12,16 +12,16 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use lws_api::leaderworkerset::GroupIdentity;
+use lws_cache::Cache;
+use lws_model::numbers::{count, unsigned};
+use lws_model::{Health, Lws, Placement, Pod};
+use lws_policies::capacity::{
+    CapacityDemand, FailedRevision, Pool, Shortages, UnscheduledRole, cannot_serve, selects_no_node,
+};
 
 pub use self::group::ChildGroup;
 use self::workload::ChildWorkload;
 use super::planner::LeaderOnlyReadyGroups;
-use crate::cache::Cache;
-use crate::model::numbers::{count, unsigned};
-use crate::model::{Health, Lws, Placement, Pod};
-use crate::policies::capacity::{
-    CapacityDemand, FailedRevision, Pool, Shortages, UnscheduledRole, cannot_serve, selects_no_node,
-};
 
 /// The groups of one child LeaderWorkerSet, as read from its cached pods.
 #[derive(Clone, Debug, Default, PartialEq)]

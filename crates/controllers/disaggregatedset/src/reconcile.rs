@@ -4,13 +4,13 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
+use lws_model::Timers;
+use lws_plan::Plan;
 
 use super::output::{DsPlan, DsStatusInput};
 use super::snapshot::DsSnapshot;
 use super::verdict::{self, DsDecisions, DsVerdict};
 use super::writes::DsWrites;
-use crate::model::Timers;
-use crate::plan::Plan;
 
 /// The requeue delay while a rollout or another operation is in progress.
 const IN_PROGRESS_REQUEUE: Duration = Duration::from_secs(1);

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::iter::zip;
 
 use lws_api::disaggregatedset::{ReplicaStatus, RoleStatus};
+use lws_model::Timers;
+use lws_model::serving::revision_serves;
 
-use crate::controllers::disaggregatedset::children::DsChild;
-use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
-use crate::controllers::disaggregatedset::sub_roles;
-use crate::controllers::disaggregatedset::targets::{self, DesiredRole, RoleTarget};
-use crate::model::Timers;
-use crate::model::serving::revision_serves;
+use crate::children::DsChild;
+use crate::snapshot::DsSnapshot;
+use crate::sub_roles;
+use crate::targets::{self, DesiredRole, RoleTarget};
 
 /// Group counts of one child, or of one sub-role in it.
 #[derive(Clone, Copy, Default)]

@@ -10,9 +10,10 @@ mod slice_domains;
 mod target;
 mod undo;
 
+pub use lws_resources::templates::upstream_hash::upstream_hash;
+
 pub(super) use self::adoption::original_role;
-pub(crate) use self::slice_domains::without_ineffective_request;
+pub use self::slice_domains::without_ineffective_request;
 pub use self::target::TargetRevision;
 pub(super) use self::target::needs_hash_version;
 pub use self::undo::{UndoError, undo_patch};
-pub use crate::revision::upstream_hash::upstream_hash;

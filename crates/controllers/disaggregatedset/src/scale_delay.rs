@@ -4,12 +4,12 @@
 //! Applied separately, they would stop a running group and start another. Applied together, they
 //! only relabel a group.
 
-use crate::model::Timers;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use jiff::Timestamp;
 use lws_api::disaggregatedset::DisaggregatedSetSpec;
+use lws_model::Timers;
 
 use super::children::DsChild;
 use super::readiness::Observation;

@@ -8,10 +8,11 @@ mod initial_size;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use lws_model::{Ds, RoleScaler};
+use lws_resources::role_scaler::name;
+
 pub use self::initial_size::initial_replicas;
 use super::targets::{ScalingUnit, external_units};
-use crate::model::{Ds, RoleScaler};
-use crate::resources::role_scaler::name;
 
 /// The scalers that a DisaggregatedSet controls, excluding terminating ones.
 ///

@@ -7,12 +7,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use lws_cache::Cache;
+use lws_model::{Ds, Kind, Meta, Service};
+use lws_plan::metadata_patch::MetadataPatch;
+use lws_plan::ownership::controller_reference;
+use lws_plan::{Intent, OnError, Reason, Step};
+
 use super::children::{DsChild, DsChildren};
-use crate::cache::Cache;
-use crate::model::{Ds, Kind, Meta, Service};
-use crate::plan::metadata_patch::MetadataPatch;
-use crate::plan::ownership::controller_reference;
-use crate::plan::{Intent, OnError, Reason, Step};
 
 /// The headless Services of a DisaggregatedSet. Each is named after its LeaderWorkerSet.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -16,6 +16,9 @@ mod stopped;
 mod sync;
 mod units;
 
+use lws_plan::batch::truncate_messages;
+use lws_status::message::{RAISE_LIMITS_REMEDY, SPLIT_CAPACITY_REMEDY, max_unavailable_advice};
+
 pub use self::actions::{
     MissingChild, Scale, SliceAction, SliceError, SliceEvent, SlicePlan, SliceVerdict,
 };
@@ -26,8 +29,6 @@ use self::revisions::Revisions;
 pub use self::state::{ChildSummary, Slice, SliceStop};
 use super::planner::{SliceRollout, needed_max_unavailable};
 use super::targets::ScalingUnit;
-use crate::plan::batch::truncate_messages;
-use crate::status::message::{RAISE_LIMITS_REMEDY, SPLIT_CAPACITY_REMEDY, max_unavailable_advice};
 
 /// Lists the LeaderWorkerSets of the current revision that the slice lacks, in spec order.
 pub fn missing_children(slice: &Slice) -> Vec<MissingChild> {

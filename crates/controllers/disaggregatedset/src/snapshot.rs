@@ -5,6 +5,13 @@ use std::sync::Arc;
 
 use lws_api::disaggregatedset::Role;
 use lws_api::names::ds_label;
+use lws_cache::Cache;
+use lws_model::Timers;
+use lws_model::serving::scarcest_role;
+use lws_model::{DomainSupport, Ds, Lws, ObjectKey, Revision, RoleScaler, state};
+use lws_policies::disruption::budget::DisruptionBudgets;
+use lws_policies::disruption::surge_evictions::SurgeEvictions;
+use lws_resources::{child_lws, role_scaler};
 
 use super::children::{DsChild, DsChildren};
 use super::claims::DsClaims;
@@ -13,13 +20,6 @@ use super::revision::{TargetRevision, without_ineffective_request};
 use super::scale_delay::ScaleDelays;
 use super::services::DsServices;
 use super::targets::external_units;
-use crate::cache::Cache;
-use crate::model::Timers;
-use crate::model::serving::scarcest_role;
-use crate::model::{DomainSupport, Ds, Lws, ObjectKey, Revision, RoleScaler, state};
-use crate::policies::disruption::budget::DisruptionBudgets;
-use crate::policies::disruption::surge_evictions::SurgeEvictions;
-use crate::resources::{child_lws, role_scaler};
 
 /// The input of one reconcile.
 #[derive(Clone, Debug, PartialEq)]
@@ -235,7 +235,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<DsSnapshot> {
 
 /// Completes a snapshot from [`capture`] with the current revision and the name conflicts. This
 /// hashes pod templates, so the runtime reserves memory before calling it.
-pub(crate) fn resolve_target(snapshot: &mut DsSnapshot) {
+pub fn resolve_target(snapshot: &mut DsSnapshot) {
     let is_enabled = snapshot.domain_support != DomainSupport::Disabled;
     let (children, history) = (&snapshot.children, &snapshot.revisions);
     let effective = without_ineffective_request(&snapshot.ds, children, history, is_enabled);
@@ -249,7 +249,7 @@ pub(crate) fn resolve_target(snapshot: &mut DsSnapshot) {
 
 /// Takes a partial snapshot of the cache. Until [`resolve_target`] completes it, `target` is empty
 /// and `name_conflicts` holds every LeaderWorkerSet with the set's name prefix.
-pub(crate) fn capture(key: &ObjectKey, cache: &Cache) -> Option<DsSnapshot> {
+pub fn capture(key: &ObjectKey, cache: &Cache) -> Option<DsSnapshot> {
     let ds = cache.disaggregated_set(key)?.clone();
     let children = DsChildren::owned_by(&ds.meta.uid, cache.children_of(key));
     let target = TargetRevision::default();

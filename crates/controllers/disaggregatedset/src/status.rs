@@ -11,6 +11,15 @@ mod slices;
 use jiff::Timestamp;
 use lws_api::disaggregatedset::{DisaggregatedSetStatus, ReplicaStatus};
 use lws_api::record::StatusRecord;
+use lws_model::{Kind, Target, Timers};
+use lws_plan::outcome::Outcome;
+use lws_plan::{Intent, Plan, Precondition, Purpose, Reason, Step};
+use lws_policies::disruption::budget;
+use lws_status::conditions::{ConditionDetail, surge_eviction_wait_event};
+use lws_status::patch::replace_status;
+use lws_status::record::Stall;
+use lws_status::template_check;
+use lws_status::unsupported;
 
 use self::conditions::{Advice, DsHealth};
 use super::canary;
@@ -19,14 +28,6 @@ use super::output::DsPlan;
 use super::replicas;
 use super::snapshot::DsSnapshot;
 use super::targets::DesiredRole;
-use crate::model::{Kind, Target, Timers};
-use crate::plan::outcome::Outcome;
-use crate::plan::{Intent, Plan, Precondition, Purpose, Reason, Step};
-use crate::policies::disruption::budget;
-use crate::status::conditions::{ConditionDetail, surge_eviction_wait_event};
-use crate::status::patch::replace_status;
-use crate::status::record::Stall;
-use crate::status::template_check;
 
 /// Returns the status patches that follow the execution of `plan`, scalers first.
 pub fn plan_status(
@@ -169,9 +170,13 @@ fn ds_status_step(
     timers: &Timers,
 ) -> Option<Step> {
     let ds = &*snapshot.ds;
-    let event = ds
-        .unsupported
-        .report(ds, ds.meta.generation, &mut status.conditions, timers.now);
+    let event = unsupported::report(
+        &ds.unsupported,
+        ds,
+        ds.meta.generation,
+        &mut status.conditions,
+        timers.now,
+    );
     let ignored_policy =
         budget::update_condition(snapshot.pdbs.as_ref(), &mut status.conditions, timers.now);
     if status == ds.status {

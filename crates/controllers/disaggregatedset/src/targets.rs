@@ -6,9 +6,9 @@ use std::sync::Arc;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use lws_api::disaggregatedset::{DisaggregatedSetSpec, Role, ScalingMode, SubRole};
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
+use lws_model::{IntOrPercent, Round};
 
 use super::sub_roles::SubRoleCounts;
-use crate::model::{IntOrPercent, Round};
 
 /// A part of the set that has its own replica count: a sub-role, or a role without sub-roles.
 /// Displayed as `role[/subRole]`.

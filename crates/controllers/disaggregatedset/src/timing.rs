@@ -8,15 +8,15 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 use lws_api::disaggregatedset::Role;
 use lws_api::progress::RolloutProgress;
+use lws_model::Timers;
+use lws_model::numbers::unsigned;
+use lws_status::progress::{ObservedRollout, exceeded};
 
 use super::children::DsChild;
 use super::readiness::ChildGroup;
 use super::scalers::Scalers;
 use super::snapshot::DsSnapshot;
 use super::targets::desired_roles;
-use crate::model::Timers;
-use crate::model::numbers::unsigned;
-use crate::status::progress::{ObservedRollout, exceeded};
 
 /// Checks whether a new group is ready, but not yet for `minReadySeconds`. A rollout must not rely
 /// on it yet.

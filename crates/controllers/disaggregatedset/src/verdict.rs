@@ -9,7 +9,7 @@ mod orphans;
 mod slices;
 mod template_check;
 
-use crate::model::Timers;
+use lws_model::Timers;
 
 pub(super) use self::limits::{resolve_limits, role_and_replicas, saturating_u32};
 pub(super) use self::orphans::DsOrphans;

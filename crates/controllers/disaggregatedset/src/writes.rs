@@ -10,6 +10,13 @@ mod patches;
 mod slices;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+use lws_model::Timers;
+use lws_model::{Kind, Meta, RoleScaler, state};
+use lws_plan::events::{Action, Event};
+use lws_plan::metadata_patch::MetadataPatch;
+use lws_plan::ownership::{adopt, check_owner, controller_reference};
+use lws_plan::{Intent, OnError, PlanError, Purpose, Reason, Step};
+use lws_policies::disruption::budget::PdbWrite;
 
 pub(super) use self::builder::DsWrites;
 use self::builder::create_owned;
@@ -18,14 +25,6 @@ use super::scalers::Scalers;
 use super::targets::{DesiredRole, RoleTarget, ScalingUnit};
 use super::verdict::{DsOrphans, MissingScaler};
 use super::{events, revision, scalers};
-use crate::model::Timers;
-use crate::model::{Kind, Meta, RoleScaler, state};
-use crate::plan::events::{Action, Event};
-use crate::plan::metadata_patch::MetadataPatch;
-use crate::plan::ownership::{adopt, check_owner, controller_reference};
-use crate::plan::{Intent, OnError, PlanError, Purpose, Reason, Step};
-use crate::policies::disruption::budget::PdbWrite;
-use crate::resources;
 
 impl DsWrites<'_> {
     /// Makes the DisaggregatedSet the controller of `orphans`.
@@ -219,8 +218,12 @@ impl DsWrites<'_> {
             unit,
             |unit| existing.last_replicas(unit),
         );
-        let body =
-            resources::role_scaler::role_scaler(ds, &unit.role, unit.sub_role.as_deref(), replicas);
+        let body = lws_resources::role_scaler::role_scaler(
+            ds,
+            &unit.role,
+            unit.sub_role.as_deref(),
+            replicas,
+        );
         let foreign = events::foreign_scaler(ds, name);
         let intent = create_owned(ds, Kind::RoleScaler, name, body, foreign);
         Step::new(Reason::ScalerMissing, intent)

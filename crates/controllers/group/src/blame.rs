@@ -1,21 +1,21 @@
 //! Counts a group's crash or missed deadline against its nodes, for `capacityPolicy.avoidNodes`.
 //!
-//! The [cache](crate::cache::Cache::failure_log_for) counts two other failures: pods that a kubelet
+//! The [cache](lws_cache::Cache::failure_log_for) counts two other failures: pods that a kubelet
 //! rejects, and groups that Kueue evicts because they did not start.
-//! [`faulty_nodes`](crate::policies::faulty_nodes) uses all of them to choose the nodes to avoid.
+//! [`faulty_nodes`](lws_policies::faulty_nodes) uses all of them to choose the nodes to avoid.
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use lws_api::capacity::NodeFailure;
+use lws_model::state::failure_log::{failed_start_among, missed_deadline};
+use lws_model::state::{self, WorkerRecord};
+use lws_model::{FailureClass, Phase, Pod, PodFailureCause};
+use lws_plan::{OnError, Reason, RecordedFailure, Step};
+use lws_status::patch::patch_failure_log;
 use serde_json::json;
 
 use super::context::GroupContext;
 use super::rules;
-use crate::model::state::failure_log::{failed_start_among, missed_deadline};
-use crate::model::state::{self, WorkerRecord};
-use crate::model::{FailureClass, Phase, Pod, PodFailureCause};
-use crate::plan::{OnError, Reason, RecordedFailure, Step};
-use crate::status::patch::patch_failure_log;
 
 /// Returns the write that adds the group's failure to the log of node failures, or `None` if no
 /// node can be at fault.

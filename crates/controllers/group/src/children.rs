@@ -5,13 +5,14 @@ mod obstacle;
 mod service;
 mod workers;
 
+use lws_model::Timers;
+use lws_plan::events::Event;
+use lws_plan::{Plan, Step};
+
 use self::obstacle::Obstacle;
 use self::service::ServiceWrite;
 pub(super) use self::workers::Workers;
 use super::context::GroupContext;
-use crate::model::Timers;
-use crate::plan::events::Event;
-use crate::plan::{Plan, Step};
 
 /// The pending changes to a group's Service, PodGroups and worker StatefulSet.
 pub(super) struct GroupChildren<'a> {

@@ -7,17 +7,17 @@ use std::sync::Arc;
 use lws_api::failure::FailurePolicy;
 use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSetSpec, RestartPolicy, StartupPolicy};
 use lws_api::names::{annotation, label};
+use lws_gangs::GroupInput;
+use lws_model::membership::worker_ordinal_of;
+use lws_model::state::RestartCounts;
+use lws_model::{GroupView, Kind, Lws, Pod};
+use lws_plan::PlanError;
+use lws_plan::events::{Action, Event};
+use lws_plan::ownership::ExpectedController;
+use lws_resources::group_size;
+use lws_resources::stored_revisions::{RestoreError, placement_of, restore};
 
 use super::snapshot::{GroupSnapshot, was_worker_of};
-use crate::controllers::stored_revisions::{RestoreError, placement_of, restore};
-use crate::gang_scheduling::GroupInput;
-use crate::model::membership::worker_ordinal_of;
-use crate::model::state::RestartCounts;
-use crate::model::{GroupView, Kind, Lws, Pod};
-use crate::plan::PlanError;
-use crate::plan::events::{Action, Event};
-use crate::plan::ownership::ExpectedController;
-use crate::resources::group_size;
 
 /// A group whose leader belongs to an existing LeaderWorkerSet.
 pub(super) struct GroupContext<'a> {

@@ -8,16 +8,16 @@ use std::cmp::Reverse;
 use jiff::{SignedDuration, Timestamp};
 use lws_api::failure::{FailureAction, FailurePolicy};
 use lws_api::names::label;
+use lws_cache::{Tombstone, leader_name};
+use lws_model::state::{self, WorkerRecord};
+use lws_model::{FailureClass, FailureKind, GroupView, Lws, Phase, Pod, Timers, Uid};
+use lws_plan::PlanError;
 
 use super::context::GroupContext;
 use super::failure::PodFailure;
 use super::node_loss::LostPod;
 use super::snapshot::{GroupSnapshot, was_worker_of};
 use super::{leader_exit, rules};
-use crate::cache::{Tombstone, leader_name};
-use crate::model::state::{self, WorkerRecord};
-use crate::model::{FailureClass, FailureKind, GroupView, Lws, Phase, Pod, Timers, Uid};
-use crate::plan::PlanError;
 
 /// Under `RecreateGroupAfterStart`, a group that has not started fails once kubelets have rejected
 /// the same worker this many times.

@@ -4,18 +4,16 @@
 use jiff::Timestamp;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{EXHAUSTED_FINALIZER, annotation, label};
+use lws_model::state::RestartCounts;
+use lws_model::{Deployment, FOREGROUND_FINALIZER, Lws, Pod, PodFailureCause, StatefulSet, state};
+use lws_plan::{PlanError, Reason, Step};
+use lws_policies::hash_leaders::{is_replaced, is_surplus};
+use lws_policies::removal::Removal;
 use serde_json::json;
 
 use super::context::GroupContext;
 use super::snapshot::GroupSnapshot;
 use super::{recreate, steps};
-use crate::controllers::hash_leaders::{is_replaced, is_surplus};
-use crate::controllers::removal::Removal;
-use crate::model::state::RestartCounts;
-use crate::model::{
-    Deployment, FOREGROUND_FINALIZER, Lws, Pod, PodFailureCause, StatefulSet, state,
-};
-use crate::plan::{PlanError, Reason, Step};
 
 /// The next action on a group that is [exhausted](Pod::is_exhausted) (may not restart again).
 pub(super) enum Exhausted<'a> {

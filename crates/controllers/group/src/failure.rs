@@ -1,13 +1,12 @@
 //! Describes a detected pod failure, and converts it to an entry of `status.recentFailures`. The
-//! form that is stored on the leader is [`RecordedFailure`](crate::plan::RecordedFailure).
+//! form that is stored on the leader is [`RecordedFailure`](lws_plan::RecordedFailure).
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use lws_api::failure::{FailureAction, RecentFailure};
 use lws_api::names::label;
-
-use crate::model::text::truncate;
-use crate::model::{FailureClass, FailureKind, Lws, Pod, PodFailureCause, Restart, state};
+use lws_model::text::truncate;
+use lws_model::{FailureClass, FailureKind, Lws, Pod, PodFailureCause, Restart, state};
 
 /// The failure of one pod, and the action that `failurePolicy` selects for it.
 #[derive(Clone, Debug, PartialEq)]

@@ -6,13 +6,14 @@
 
 use std::time::Duration;
 
+use lws_model::Timers;
+use lws_model::{FOREGROUND_FINALIZER, Kind, Lws, Pod, StatefulSet};
+use lws_plan::ownership::is_worker_sts;
+use lws_plan::{OnError, Reason, Step};
+use lws_policies::removal::Removal;
+
 use super::snapshot::GroupSnapshot;
 use super::steps;
-use crate::controllers::removal::Removal;
-use crate::model::Timers;
-use crate::model::{FOREGROUND_FINALIZER, Kind, Lws, Pod, StatefulSet};
-use crate::plan::ownership::is_worker_sts;
-use crate::plan::{OnError, Reason, Step};
 
 /// How often to recheck a StatefulSet that still owns PersistentVolumeClaims. Polling is needed
 /// because a change to a claim does not trigger a reconcile of the group.

@@ -10,14 +10,14 @@
 use jiff::SignedDuration;
 use lws_api::failure::{FailureAction, RecentFailure};
 use lws_api::names::label;
+use lws_model::state::RestartCounts;
+use lws_model::{FailureKind, Pod, Timers, Uid};
 
 use super::context::GroupContext;
 use super::failure::{PodFailure, status_entry};
 use super::respond::remaining_backoff;
 use super::rules;
 use super::snapshot::GroupSnapshot;
-use crate::model::state::RestartCounts;
-use crate::model::{FailureKind, Pod, Timers, Uid};
 
 /// How long the cache remembers a failed, deleted leader while no replacement appears. After a
 /// scale-down, for example, none ever does.

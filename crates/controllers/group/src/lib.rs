@@ -1,7 +1,8 @@
 //! The group controller, which reconciles one leader pod and its workers.
 //!
 //! It creates the group's Service, PodGroups and worker StatefulSet. It recreates a failed group by
-//! deleting the leader, which the leader StatefulSet or ReplicaSet then replaces.
+//! deleting the leader, which the leader StatefulSet or ReplicaSet then replaces. How many groups
+//! run, and on which revision, is up to the LeaderWorkerSet controller.
 //!
 //! A reconcile has three parts: [`observe`] takes a snapshot from the cache, `verdict` decides what
 //! the group needs, and [`plan`] turns that verdict into writes.
@@ -15,7 +16,7 @@
 //! 4. `respond` applies `maxGroupRestarts` and `restartBackoff`. `rejection` handles pods that a
 //!    kubelet refuses to run, and `leader_exit` handles leaders that a kubelet evicts.
 //! 5. `blame` counts a crash or a missed deadline against the group's nodes.
-//! 6. `recreate` deletes the group's pods, through the shared module `removal`.
+//! 6. `recreate` deletes the group's pods, through [`lws_policies::removal`].
 //!
 //! The other modules are:
 //!
@@ -29,6 +30,8 @@
 //!
 //! A failed group gets new pods instead of restarted containers. A restart in place would only keep
 //! files such as model weights, which a cache on a volume keeps too.
+
+#![deny(missing_docs)]
 
 mod blame;
 mod children;

@@ -7,7 +7,7 @@
 //! - Nothing is deleted while most nodes are lost, because the cause is then probably the control
 //!   plane or the network.
 //! - A group that has not failed is kept while most of its [node
-//!   pool](crate::policies::capacity::node_pool) is lost.
+//!   pool](lws_policies::capacity::node_pool) is lost.
 //! - By default, such a group is also kept if its replacement [would have to
 //!   wait](LostPod::blocks_replacement) for the lost node.
 
@@ -16,18 +16,18 @@ use std::time::Duration;
 use jiff::{SignedDuration, Timestamp};
 use lws_api::failure::FailurePolicy;
 use lws_api::leaderworkerset::GroupIdentity;
+use lws_model::membership::{is_leader, is_worker};
+use lws_model::{
+    FOREGROUND_FINALIZER, FailureKind, Lws, NODE_LOST, NodeState, Phase, Pod, PodFailureCause,
+    StatefulSet, Timers,
+};
+use lws_plan::{OnError, Reason, Requirement, Step};
+use lws_policies::capacity::node_pool::has_explicit_delay;
+use lws_policies::removal::{Removal, verify_node};
 
 use super::context::GroupContext;
 use super::snapshot::GroupSnapshot;
 use super::steps;
-use crate::controllers::removal::{Removal, verify_node};
-use crate::model::membership::{is_leader, is_worker};
-use crate::model::{
-    FOREGROUND_FINALIZER, FailureKind, Lws, NODE_LOST, NodeState, Phase, Pod, PodFailureCause,
-    StatefulSet, Timers,
-};
-use crate::plan::{OnError, Reason, Requirement, Step};
-use crate::policies::capacity::node_pool::has_explicit_delay;
 
 /// A pod on a *lost* node: one that is not Ready or was deleted.
 #[derive(Clone, Copy)]

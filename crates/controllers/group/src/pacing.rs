@@ -15,11 +15,10 @@ use std::time::Duration;
 use jiff::{SignedDuration, Timestamp};
 use lws_api::leaderworkerset::StartupPolicy;
 use lws_api::names::label;
-
-use crate::cache::{Cache, RoleScope};
-use crate::controllers::stored_revisions::{by_key, restore};
-use crate::model::{FailureKind, GroupView, IgnoredContainers, Lws, ObjectKey, Pod, state};
-use crate::plan::RecordedFailure;
+use lws_cache::{Cache, RoleScope};
+use lws_model::{FailureKind, GroupView, IgnoredContainers, Lws, ObjectKey, Pod, state};
+use lws_plan::RecordedFailure;
+use lws_resources::stored_revisions::{by_key, restore};
 
 /// If all groups of a set miss a deadline together, their recreations are spread over about this
 /// many periods, each as long as the deadline. A set with fewer groups than this recreates one

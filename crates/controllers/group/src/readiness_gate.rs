@@ -7,16 +7,16 @@
 
 use jiff::Timestamp;
 use lws_api::names::GROUP_READY;
+use lws_model::membership::{is_leader, is_worker};
+use lws_model::numbers::count;
+use lws_model::{Kind, Pod, StatefulSet, Target};
+use lws_plan::{Intent, Precondition, Reason, Step};
 use serde_json::json;
 
 use super::context::GroupContext;
 use super::node_loss::LostPod;
 use super::snapshot::GroupSnapshot;
 use super::steps;
-use crate::model::membership::{is_leader, is_worker};
-use crate::model::numbers::count;
-use crate::model::{Kind, Pod, StatefulSet, Target};
-use crate::plan::{Intent, Precondition, Reason, Step};
 
 /// The pods whose [`group-ready` condition](Pod::group_ready) is set to True (`Open`) or False
 /// (`Close`), in the order of the writes.

@@ -5,6 +5,12 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use lws_api::failure::RecentFailure;
 use lws_api::names::label;
+use lws_cache::Cache;
+use lws_model::state::Restart;
+use lws_model::{EVICTED, FailureKind, Kind, Lws, ObjectKey, Pod, Timers, Uid, state};
+use lws_plan::ownership::check_owner;
+use lws_plan::{Plan, PlanError, Reason, RecordedFailure};
+use lws_policies::removal::Removal;
 
 use super::context::GroupContext;
 use super::exhausted::Exhausted;
@@ -17,12 +23,6 @@ use super::{
     blame, exhausted, held_by_finalizer, leader_exit, node_loss, readiness_gate, recreate, respond,
     steps,
 };
-use crate::cache::Cache;
-use crate::controllers::removal::Removal;
-use crate::model::state::Restart;
-use crate::model::{EVICTED, FailureKind, Kind, Lws, ObjectKey, Pod, Timers, Uid, state};
-use crate::plan::ownership::check_owner;
-use crate::plan::{Plan, PlanError, Reason, RecordedFailure};
 
 /// The result of planning a group.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -3,13 +3,13 @@
 
 use jiff::Timestamp;
 use lws_api::failure::FailureAction;
+use lws_model::{Kind, Pod};
+use lws_plan::{Intent, OnError, Propagation, Reason, RecordedFailure, Step};
+use lws_policies::removal::Removal;
 use serde_json::json;
 
 use super::context::GroupContext;
 use super::{respond, steps};
-use crate::controllers::removal::Removal;
-use crate::model::{Kind, Pod};
-use crate::plan::{Intent, OnError, Propagation, Reason, RecordedFailure, Step};
 
 /// Builds the steps that delete a group.
 ///

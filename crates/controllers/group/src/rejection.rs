@@ -11,11 +11,12 @@
 //!
 //! A rejected leader has not run, so it does not count as a restart.
 
+use lws_model::StatefulSet;
+use lws_model::Timers;
+
 use super::context::GroupContext;
 use super::leader_exit;
 use super::respond::{self, Response};
-use crate::model::StatefulSet;
-use crate::model::Timers;
 
 /// With Hash identity, starts or continues the restart backoff of a leader that its kubelet
 /// rejected. Returns `None` if the leader can be deleted now.

@@ -10,16 +10,16 @@ use jiff::Timestamp;
 use lws_api::failure::FailureAction;
 use lws_api::leaderworkerset::RestartBackoff;
 use lws_api::names::label;
+use lws_model::state::RestartCounts;
+use lws_model::{FailureKind, Kind, Pod, PodFailureCause, Target, Timers, state};
+use lws_plan::events::Action;
+use lws_plan::metadata_patch::MetadataPatch;
+use lws_plan::{Intent, Intervention, PlanError, Precondition, Reason, RecordedFailure, Step};
+use lws_policies::removal::verify_failure_policy;
 
 use super::context::GroupContext;
 use super::failure::PodFailure;
 use super::steps;
-use crate::controllers::removal::verify_failure_policy;
-use crate::model::state::RestartCounts;
-use crate::model::{FailureKind, Kind, Pod, PodFailureCause, Target, Timers, state};
-use crate::plan::events::Action;
-use crate::plan::metadata_patch::MetadataPatch;
-use crate::plan::{Intent, Intervention, PlanError, Precondition, Reason, RecordedFailure, Step};
 
 const DEFAULT_BASE_SECONDS: u64 = 10;
 const DEFAULT_CAP_SECONDS: u64 = 300;
@@ -259,8 +259,9 @@ fn ceil_seconds(wait: Duration) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use lws_fixtures::at;
+
     use super::*;
-    use crate::testing::at;
 
     fn backoff(base: i32, cap: i32) -> RestartBackoff {
         RestartBackoff {

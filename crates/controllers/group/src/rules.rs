@@ -1,10 +1,10 @@
 //! Applies `failurePolicy.rules` to container restarts and pod deletions.
 
 use lws_api::failure::{ExitCodeOperator, ExitCodes, FailureAction, FailureRule};
+use lws_model::state::{IgnoredRestarts, WorkerRecord};
+use lws_model::{Pod, Restart};
 
 use super::context::GroupContext;
-use crate::model::state::{IgnoredRestarts, WorkerRecord};
-use crate::model::{Pod, Restart};
 
 /// Returns the action of the first rule that matches `restart`, or the pod's deletion if `restart`
 /// is `None`.

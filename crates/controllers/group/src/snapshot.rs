@@ -5,24 +5,22 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::label;
-
-use super::pacing::PacingSnapshot;
-use crate::cache::{Cache, LostNodes, Tombstone, WorkerStsDeletions};
-use crate::controllers::stored_revisions::by_key;
-use crate::gang_scheduling::GangSnapshot;
-use crate::model::state::Restart;
-use crate::model::state::failure_log::FailureLog;
-use crate::model::{
+use lws_cache::{Cache, LostNodes, Tombstone, WorkerStsDeletions};
+use lws_gangs::GangSnapshot;
+use lws_model::state::Restart;
+use lws_model::state::failure_log::FailureLog;
+use lws_model::{
     CompactMap, ControllerRef, Deployment, GroupView, IgnoredContainers, Kind, Lws, Meta, Node,
     ObjectKey, Pod, ReplicaSet, Revision, Service, StatefulSet, Uid,
 };
-use crate::plan::ownership::{
-    has_foreign_workload, is_orphan, is_worker_sts, orphaned_service_group,
-};
-use crate::policies::capacity::node_pool::NodePools;
-use crate::policies::capacity::{NonServingGroup, SETTLE_TIME, unusable_roles};
-use crate::policies::disruption::groups::is_evictable;
-use crate::resources::worker_sts::worker_sts_name;
+use lws_plan::ownership::{has_foreign_workload, is_orphan, is_worker_sts, orphaned_service_group};
+use lws_policies::capacity::node_pool::NodePools;
+use lws_policies::capacity::{NonServingGroup, SETTLE_TIME, unusable_roles};
+use lws_policies::disruption::groups::is_evictable;
+use lws_resources::stored_revisions::by_key;
+use lws_resources::worker_sts::worker_sts_name;
+
+use super::pacing::PacingSnapshot;
 
 /// The pods of one group and their related objects.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -82,7 +80,7 @@ pub struct GroupSnapshot {
     pub nodes_ready_since: Option<Timestamp>,
     /// Whether the pods on lost nodes could be scheduled on other nodes.
     pub pools: NodePools,
-    /// Whether the group [cannot serve](crate::policies::capacity::cannot_serve), for example
+    /// Whether the group [cannot serve](lws_policies::capacity::cannot_serve), for example
     /// because its image is missing. Computed only while the set has `status.reclaims`.
     pub cannot_serve: bool,
     /// An unready pod of each group of the [unusable roles](unusable_roles), computed like

@@ -1,9 +1,8 @@
 //! Builders for the writes that several parts of the group controller share.
 
+use lws_model::{Kind, Lws, Meta, Pod, StatefulSet, Target};
+use lws_plan::{Intent, Precondition, Propagation, Reason, Step, Subresource};
 use serde_json::Value;
-
-use crate::model::{Kind, Lws, Meta, Pod, StatefulSet, Target};
-use crate::plan::{Intent, Precondition, Propagation, Reason, Step, Subresource};
 
 /// Deletes a worker StatefulSet with foreground propagation, and reports that in an event on `lws`.
 /// The StatefulSet must be unchanged, so that a stale cache cannot make lws override a user's

@@ -3,16 +3,16 @@
 
 use jiff::Timestamp;
 use lws_api::names::annotation;
+use lws_model::state::{self, IgnoredRestarts, UnreadyRecord, WorkerRecord};
+use lws_model::{Kind, Phase, Pod, Restart};
+use lws_plan::events::{Action, Event};
+use lws_plan::metadata_patch::MetadataPatch;
+use lws_plan::{Plan, Reason, Step};
 
 use super::children::{GroupChildren, Workers};
 use super::context::GroupContext;
 use super::readiness_gate::{self, GateUpdate};
 use super::{detect, rules, steps};
-use crate::model::state::{self, IgnoredRestarts, UnreadyRecord, WorkerRecord};
-use crate::model::{Kind, Phase, Pod, Restart};
-use crate::plan::events::{Action, Event};
-use crate::plan::metadata_patch::MetadataPatch;
-use crate::plan::{Plan, Reason, Step};
 
 /// The changes to a group that is not being recreated, in the order of the writes.
 pub(super) struct GroupSync<'a> {

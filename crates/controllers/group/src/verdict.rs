@@ -5,6 +5,14 @@ use std::time::Duration;
 use jiff::Timestamp;
 use lws_api::failure::FailureAction;
 use lws_api::leaderworkerset::PodTerminationPolicy;
+use lws_model::membership::is_leader;
+use lws_model::state::{RestartCounts, reclaims};
+use lws_model::{
+    FOREGROUND_FINALIZER, FailureKind, Group, Lws, Pod, StatefulSet, Timers, Uid, state,
+};
+use lws_plan::{PlanError, Reason, RecordedFailure};
+use lws_policies::removal::{ReclaimPurpose, Removal, UnscheduledPart};
+use lws_resources::affinity::colocation_topology;
 
 use super::children::{self, Workers};
 use super::context::GroupContext;
@@ -16,14 +24,6 @@ use super::respond::{self, Response};
 use super::snapshot::GroupSnapshot;
 use super::sync::{self, GroupSync};
 use super::{node_loss, rejection};
-use crate::controllers::removal::{ReclaimPurpose, Removal, UnscheduledPart};
-use crate::model::membership::is_leader;
-use crate::model::state::{RestartCounts, reclaims};
-use crate::model::{
-    FOREGROUND_FINALIZER, FailureKind, Group, Lws, Pod, StatefulSet, Timers, Uid, state,
-};
-use crate::plan::{PlanError, Reason, RecordedFailure};
-use crate::resources::affinity::colocation_topology;
 
 /// How often to recheck a failed group that `RecreateGroupAfterStart` keeps until all its pods have
 /// started.

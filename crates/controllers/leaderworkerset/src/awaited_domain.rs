@@ -5,10 +5,9 @@ use std::fmt;
 use std::sync::Arc;
 
 use lws_api::names::ds_label;
-
-use crate::cache::Cache;
-use crate::model::state::compute_domain;
-use crate::model::{DomainSupport, Kind, Lws, ObjectKey, Pod, Uid};
+use lws_cache::Cache;
+use lws_model::state::compute_domain;
+use lws_model::{DomainSupport, Kind, Lws, ObjectKey, Pod, Uid};
 
 const UNEXPECTED_OWNER: &str = "UnexpectedComputeDomainOwner";
 const UNAVAILABLE: &str = "ComputeDomainUnavailable";

@@ -2,6 +2,18 @@
 //! ControllerRevision, the leader workload, the shared Service and the PodDisruptionBudget.
 
 use lws_api::leaderworkerset::SubdomainPolicy;
+use lws_model::{Kind, Lws, RetentionPolicy, Target};
+use lws_plan::events::Event;
+use lws_plan::ownership::{Ownership, check_owner, classify, controller};
+use lws_plan::{
+    Intent, OnAlreadyExists, OnError, Plan, Precondition, Purpose, Reason, Step, WriteId,
+};
+use lws_policies::disruption::budget::PdbWrite;
+use lws_policies::removal::Removal;
+use lws_resources::leader_sts::on_delete_patch;
+use lws_resources::service::{
+    SERVICE_UNUSABLE, explain_unusable, repair, shared_selector, shared_service,
+};
 use serde_json::{Value, json};
 
 use super::context::LwsContext;
@@ -10,19 +22,6 @@ use super::leader_workload::LeaderWorkload;
 use super::leader_workload::verdict::{Workaround, WorkloadChange, WorkloadVerdict};
 use super::steps::{LEFTOVER_REQUEUE_DELAY, report_blocked};
 use super::template::revisions::RevisionObject;
-use crate::controllers::removal::Removal;
-use crate::model::{Kind, Lws, RetentionPolicy, Target};
-use crate::plan::events::Event;
-use crate::plan::ownership::{Ownership, check_owner, classify, controller};
-use crate::plan::{
-    Intent, OnAlreadyExists, OnError, Plan, Precondition, Purpose, Reason, Step, WriteId,
-};
-use crate::policies::disruption::budget::PdbWrite;
-use crate::resources;
-use crate::resources::leader_sts::on_delete_patch;
-use crate::resources::service::{
-    SERVICE_UNUSABLE, explain_unusable, repair, shared_selector, shared_service,
-};
 
 /// Creates the current revision if it is missing. A failure skips the remaining writes, because
 /// workers are built from the revision that their leader refers to.
@@ -33,7 +32,7 @@ pub(super) fn create_revision(context: &LwsContext<'_>, plan: &mut Plan) {
     };
     let key = &context.revision.key;
     let target = Target::new(Kind::ControllerRevision, lws.key().sibling(&new.name));
-    let body = resources::revision::revision(lws, &new.name, key, new.number, &new.data);
+    let body = lws_resources::revision::revision(lws, &new.name, key, new.number, &new.data);
     let event = events::creating_revision(lws, new.reason, key, context.revision_reference());
     let on_already_exists = OnAlreadyExists::AcceptIfSameData {
         controller: controller(lws),

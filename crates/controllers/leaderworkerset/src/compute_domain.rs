@@ -1,4 +1,4 @@
-//! The controller that creates and deletes NVIDIA [ComputeDomains](crate::model::ComputeDomain).
+//! The controller that creates and deletes NVIDIA [ComputeDomains](lws_model::ComputeDomain).
 //!
 //! Pods only refer to a domain by name. For a per-group domain, the pod webhook chooses the name.
 //! For a domain that a whole slice shares, the DisaggregatedSet controller writes the name into the

@@ -4,6 +4,10 @@
 use lws_api::leaderworkerset::PodTerminationPolicy;
 use lws_api::names::label;
 use lws_api::record::RolloutPhase;
+use lws_model::{Kind, Lws, Meta, PodGroupRef, Uid, state};
+use lws_plan::events::Reference;
+use lws_resources::leader_template::LeaderTemplate;
+use lws_resources::stored_revisions::by_key;
 use serde_json::Value;
 
 use super::leader_workload::{LeaderWorkload, WorkloadOwnership, workload_kind};
@@ -12,11 +16,6 @@ use super::snapshot::LwsSnapshot;
 use super::stop::cause::StopCause;
 use super::template::compute_domains;
 use super::template::revisions::{self, CurrentRevision, RevisionObject};
-use crate::controllers::stored_revisions::by_key;
-use crate::model::{Kind, Lws, Meta, PodGroupRef, Uid, state};
-use crate::plan::events::Reference;
-use crate::resources;
-use crate::resources::leader_template::LeaderTemplate;
 
 /// A snapshot of a LeaderWorkerSet (LWS), with the revision that the reconcile works towards.
 pub(crate) struct LwsContext<'a> {
@@ -210,7 +209,7 @@ fn template(lws: &Lws, kind: Kind, workload: &LeaderWorkload<'_>) -> Value {
         domain_prefix: domain_prefix.as_deref(),
     };
     match kind {
-        Kind::Deployment => resources::leader_deployment::template(&leaders),
-        _ => resources::leader_sts::template(&leaders),
+        Kind::Deployment => lws_resources::leader_deployment::template(&leaders),
+        _ => lws_resources::leader_sts::template(&leaders),
     }
 }

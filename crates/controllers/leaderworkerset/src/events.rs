@@ -1,12 +1,13 @@
 //! Events about a LeaderWorkerSet. Those that upstream (kubernetes-sigs/lws) also emits keep its
 //! exact wording.
 
+use lws_model::{Kind, Lws};
+use lws_plan::events::{Action, Event, Reference};
+
 use super::context::LwsContext;
 use super::stop::cause::StopCause;
 use super::template::revisions::RevisionReason;
 use super::template::selection::TemplateSource;
-use crate::model::{Kind, Lws};
-use crate::plan::events::{Action, Event, Reference};
 
 /// Reports that a revision could not be created. The error is appended.
 pub(super) fn revision_not_created(lws: &Lws) -> Event {

@@ -1,20 +1,19 @@
-//! Applies the decisions about [surge evictions](crate::policies::disruption::surge_evictions),
+//! Applies the decisions about [surge evictions](lws_policies::disruption::surge_evictions),
 //! which start a group's replacement before evicting the group.
 //!
 //! Surge groups are added to the replicas of the leader StatefulSet or Deployment. With Hash
 //! identity, the surge group permanently replaces the evicted group. With Ordinal identity, it
 //! serves only until the evicted index has returned.
 
-use super::context::LwsContext;
-use crate::controllers::hash_leaders::{LeaderState, age};
-use crate::controllers::removal::Removal;
-use crate::model::Timers;
-use crate::model::numbers::count;
-use crate::model::{Group, Lws, Pod};
-use crate::plan::{Intent, OnError, Propagation, Reason, Step};
-use crate::policies::disruption::surge_evictions::{
+use lws_model::Pod;
+use lws_model::Timers;
+use lws_model::numbers::count;
+use lws_policies::disruption::surge_evictions::{
     EvictionGroup, Replacements, RolloutFacts, RolloutRestriction, SurgeEvictions,
 };
+use lws_policies::hash_leaders::{LeaderState, age};
+
+use super::context::LwsContext;
 
 /// Decides the replacements of a set whose own rollout is in `phase`. `surge_groups` counts the
 /// groups above `spec.replicas` that belong to a stopped rollout.
@@ -108,25 +107,4 @@ pub(super) fn for_hash<'a>(
             .filter_map(|_| Some(&*started.pop()?.leader))
             .collect(),
     }
-}
-
-/// Builds the steps that delete an extra group, so that it releases its nodes.
-///
-/// The group has no requests to finish, and a drain may be waiting for its nodes. So its pods get
-/// the short grace period of a crashed group.
-// Test: `extra_group_is_deleted_with_a_short_grace_period`.
-pub(crate) fn release(lws: &Lws, group: &Group) -> Vec<Step> {
-    let policy = lws.spec.failure_policy.clone().unwrap_or_default();
-    let seconds = policy.crash_grace_period_seconds().map(i32::unsigned_abs);
-    let shortened = |pod: &Pod| seconds.filter(|it| *it < pod.grace_period_seconds);
-    let removal = Removal::ExtraGroup(group.least_advanced());
-    let mut steps = removal.guards(lws);
-    // Delete the workers first, or the garbage collector would give them their full grace period.
-    for worker in group.workers.iter().filter(|it| shortened(it).is_some()) {
-        let delete = Intent::delete_pod(worker, Propagation::Background, seconds);
-        steps.push(Step::new(Reason::GroupReclaimed, delete));
-    }
-    steps.extend(removal.deletions(lws, &[&group.leader], shortened(&group.leader)));
-    let steps = steps.into_iter();
-    Vec::from_iter(steps.map(|step| step.on_error(OnError::SkipToStatus)))
 }

@@ -9,13 +9,12 @@ use jiff::Timestamp;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::annotation;
 use lws_api::packed::Packed;
+use lws_model::state::replacements::{self, Replacement};
+use lws_model::{CompactMap, Deployment, Kind, Lws, Meta, StatefulSet, Uid, state};
+use lws_plan::metadata_patch::MetadataPatch;
+use lws_plan::ownership::{Ownership, classify, controller, is_orphan};
+use lws_resources::templates::normalize;
 use serde_json::{Value, json};
-
-use crate::model::state::replacements::{self, Replacement};
-use crate::model::{CompactMap, Deployment, Kind, Lws, Meta, StatefulSet, Uid, state};
-use crate::plan::metadata_patch::MetadataPatch;
-use crate::plan::ownership::{Ownership, classify, controller, is_orphan};
-use crate::revision::normalize;
 
 /// The last server-side apply of the leader StatefulSet or Deployment, used to skip no-op applies.
 #[derive(Clone, Debug, PartialEq, Eq)]

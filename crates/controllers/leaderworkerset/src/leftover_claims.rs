@@ -8,10 +8,10 @@
 
 use std::sync::Arc;
 
-use crate::cache::Cache;
-use crate::model::{Kind, ObjectKey, Target, VolumeClaim};
-use crate::plan::events::Reference;
-use crate::plan::{Intent, OnError, Plan, Reason, Requirement, Step};
+use lws_cache::Cache;
+use lws_model::{Kind, ObjectKey, Target, VolumeClaim};
+use lws_plan::events::Reference;
+use lws_plan::{Intent, OnError, Plan, Reason, Requirement, Step};
 
 /// The claims that no set has adopted, and that no StatefulSet can create again.
 #[derive(Clone, Debug, PartialEq)]
@@ -22,7 +22,7 @@ pub struct LeftoverClaims {
 
 impl LeftoverClaims {
     /// Returns `None` unless the LeaderWorkerSet `set` is gone, and has left such claims.
-    pub(crate) fn observe(set: &ObjectKey, cache: &Cache) -> Option<Self> {
+    pub fn observe(set: &ObjectKey, cache: &Cache) -> Option<Self> {
         if cache.lws(set).is_some()
             || cache.stateful_sets_of(set).next().is_some()
             || cache.capabilities().disabled.claim_deletion
@@ -37,7 +37,8 @@ impl LeftoverClaims {
         (!claims.is_empty()).then_some(Self { set, claims })
     }
 
-    pub(crate) fn plan(&self) -> Plan {
+    /// Plans the deletion of the claims.
+    pub fn plan(&self) -> Plan {
         // The cache may lack a new set of the same name, which would adopt the claims.
         let set = Target::new(Kind::LeaderWorkerSet, self.set.clone());
         let check = Step::new(Reason::OwnerCheck, Intent::verify(set, Requirement::Absent));
@@ -60,11 +61,11 @@ impl LeftoverClaims {
 
 #[cfg(test)]
 mod tests {
+    use lws_fixtures::{CacheExt, leader_claim, leader_sts, lws};
+    use lws_model::Lws;
     use serde_json::json;
 
     use super::*;
-    use crate::model::Lws;
-    use crate::testing::{CacheExt, leader_claim, leader_sts, lws};
 
     #[test]
     fn only_a_new_ownerless_claim_of_a_set_that_is_gone_is_deleted() {

@@ -4,6 +4,8 @@
 //! runs the leader pods. The group controller creates the workers of each leader. See
 //! `docs/design/rollouts.md`.
 //!
+//! The controller of a group's ComputeDomain is here too, in [`compute_domain`].
+//!
 //! A reconcile has three pure stages: [`observe`] takes a snapshot from the cache, [`plan()`]
 //! returns the writes, and [`plan_status`] derives the status and cleanup from their outcome.
 //!
@@ -25,7 +27,11 @@
 //! 5. `start` decides which leaders lose their scheduling gate.
 //! 6. `status` reports the result, from the `output` of planning.
 
+#![deny(missing_docs)]
+
+pub mod awaited_domain;
 mod children;
+pub mod compute_domain;
 pub(crate) mod context;
 mod events;
 pub(crate) mod eviction_surge;
@@ -37,6 +43,7 @@ pub mod ordinal;
 mod output;
 mod ownership;
 mod reconcile;
+mod restart;
 mod restart_counts;
 mod scheduling;
 mod snapshot;
@@ -52,9 +59,9 @@ pub use leader_workload::{Applied, MutatedField, TemplateHashes};
 pub use leftover_claims::LeftoverClaims;
 pub use output::LwsPlan;
 pub use reconcile::plan;
+pub use restart::differs_from_workload;
 pub use snapshot::{CreateFailure, LwsSnapshot, ReportedWrite, observe};
 pub use start::order::quota::LeaderDenial;
-pub(crate) use status::causes::is_outdated;
 pub use status::health::incomplete_owners;
 pub use status::{StatusPlan, plan_status};
 

@@ -3,9 +3,8 @@
 
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
-
-use crate::model::numbers::unsigned;
-use crate::model::{IntOrPercent, Round};
+use lws_model::numbers::unsigned;
+use lws_model::{IntOrPercent, Round};
 
 /// The largest value of an `int32` API field.
 pub(super) const API_MAX: u32 = i32::MAX.unsigned_abs();

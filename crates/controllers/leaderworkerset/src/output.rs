@@ -1,14 +1,15 @@
 //! The result of planning, which the status stage combines with the outcome of the writes.
 
+use lws_gangs::condition::SchedulingStatus;
+use lws_model::Uid;
+use lws_model::state::replacements::Replacement;
+use lws_plan::Plan;
+use lws_status::template_check::Rejection;
+
 use super::hash::status::HashStatusInput;
 use super::leader_workload::verdict::WorkloadWrite;
 use super::ordinal::status::OrdinalStatusInput;
 use super::template::selection::TemplateSource;
-use crate::gang_scheduling::condition::SchedulingStatus;
-use crate::model::Uid;
-use crate::model::state::replacements::Replacement;
-use crate::plan::Plan;
-use crate::status::template_check::Rejection;
 
 /// The planned writes of a reconcile, and the input of its status update.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -8,23 +8,23 @@ use std::collections::BTreeMap;
 
 use lws_api::leaderworkerset::PodTerminationPolicy;
 use lws_api::names::label;
+use lws_model::identity::parse_ordinal;
+use lws_model::membership::is_leader;
+use lws_model::{CompactMap, Kind, Lws, Meta, Pod, Service, StatefulSet, state};
+use lws_plan::ownership::{
+    adopt_by_lws, adopt_or_delete, delete_orphan, group_name, is_worker_sts, orphaned_service_group,
+};
+use lws_plan::{Intent, OnError, Purpose, Reason, Step};
+use lws_policies::claim_retention::is_deleted_with;
+use lws_resources::claims::retain_always;
+use lws_resources::service::shared_selector;
+use lws_resources::stored_revisions::eligible;
 use serde_json::{Map, Value, json};
 
 use super::context::LwsContext;
 use super::leader_workload::{WorkloadOwnership, workload_kind};
 use super::snapshot::LwsSnapshot;
 use super::template::revisions::is_adoptable;
-use crate::controllers::claim_retention::is_deleted_with;
-use crate::controllers::stored_revisions::eligible;
-use crate::model::identity::parse_ordinal;
-use crate::model::membership::is_leader;
-use crate::model::{CompactMap, Kind, Lws, Meta, Pod, Service, StatefulSet, state};
-use crate::plan::ownership::{
-    adopt_by_lws, adopt_or_delete, delete_orphan, group_name, is_worker_sts, orphaned_service_group,
-};
-use crate::plan::{Intent, OnError, Purpose, Reason, Step};
-use crate::resources::claims::retain_always;
-use crate::resources::service::shared_selector;
 
 /// The writes that repair worker StatefulSets, enforce claim retention, adopt or delete orphans,
 /// and delete duplicates.

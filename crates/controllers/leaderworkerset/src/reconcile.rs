@@ -5,6 +5,15 @@
 
 use jiff::Timestamp;
 use lws_api::leaderworkerset::GroupIdentity;
+use lws_model::Timers;
+use lws_model::{Kind, Lws, Target};
+use lws_plan::batch::truncate_messages;
+use lws_plan::events::Event;
+use lws_plan::ownership::check_owner;
+use lws_plan::{Intent, OnError, Plan, PlanError, Precondition, Purpose, Reason, Step};
+use lws_policies::disruption::surge_evictions;
+use lws_status::patch::replace_status;
+use lws_status::unsupported;
 
 use super::context::{Blocked, LwsContext};
 use super::hash::verdict::HashRollout;
@@ -16,14 +25,7 @@ use super::steps::{LEFTOVER_REQUEUE_DELAY, lower_deletion_cost, write_restart_co
 use super::template::selection::{self, TemplateSource};
 use super::template::{revisions, template_check};
 use super::verdict::{LeaderRollout, LwsVerdict};
-use super::{children, events, eviction_surge, ordinal, ownership, start};
-use crate::model::Timers;
-use crate::model::{Kind, Lws, Target};
-use crate::plan::batch::truncate_messages;
-use crate::plan::events::Event;
-use crate::plan::ownership::check_owner;
-use crate::plan::{Intent, OnError, Plan, PlanError, Precondition, Purpose, Reason, Step};
-use crate::status::patch::replace_status;
+use super::{children, events, ordinal, ownership, start};
 
 /// Returns the writes that move a LeaderWorkerSet one step towards its spec.
 pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
@@ -182,7 +184,7 @@ fn emit(
     plan.steps.extend(workarounds);
     for group in &verdict.replacements.releases {
         plan.steps
-            .extend(eviction_surge::release(context.lws, group));
+            .extend(surge_evictions::release(context.lws, group));
     }
 }
 
@@ -258,10 +260,13 @@ fn report_gated_leaders(
 fn report_undecodable(lws: &Lws, timers: &Timers) -> Plan {
     let mut status = lws.status.clone();
     let generation = lws.meta.generation;
-    let Some(event) = lws
-        .unsupported
-        .report(lws, generation, &mut status.conditions, timers.now)
-    else {
+    let Some(event) = unsupported::report(
+        &lws.unsupported,
+        lws,
+        generation,
+        &mut status.conditions,
+        timers.now,
+    ) else {
         return Plan::default();
     };
     let intent = Intent::patch_status(

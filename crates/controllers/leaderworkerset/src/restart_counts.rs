@@ -3,10 +3,11 @@
 
 use std::sync::Arc;
 
+use lws_model::Pod;
+use lws_model::state::RestartCounts;
+
 use super::context::LwsContext;
 use super::hash::restart_counts::{inherit, prune};
-use crate::model::Pod;
-use crate::model::state::RestartCounts;
 
 /// The change of the restart counts, with log messages about invalid ones.
 #[derive(Default)]

@@ -1,9 +1,9 @@
 //! Asks the gang scheduling provider what a LeaderWorkerSet needs.
 
 use jiff::Timestamp;
+use lws_gangs::{LwsGangPlan, LwsInput};
 
 use super::context::LwsContext;
-use crate::gang_scheduling::{LwsGangPlan, LwsInput};
 
 /// Plans the gang scheduling objects that must exist before the leaders are created. Returns `None`
 /// without `spec.scheduling`.

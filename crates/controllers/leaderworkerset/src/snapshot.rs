@@ -17,6 +17,22 @@ use std::sync::Arc;
 use lws_api::failure::RecentFailure;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::label;
+use lws_cache::Cache;
+use lws_gangs::GangSnapshot;
+use lws_model::Timers;
+use lws_model::state::reclaims;
+use lws_model::{
+    CompactMap, Deployment, GroupView, Health, Kind, Lws, ObjectKey, Pod, ReplicaSet, Revision,
+    Service, StatefulSet, Uid, VolumeClaim, was_applied_after_failure,
+};
+use lws_plan::FailedWrite;
+use lws_plan::denial::{ApiDenial, lasting_reason, without_usage};
+use lws_policies::capacity::pending_groups::{PendingGroup, pending_groups};
+use lws_policies::capacity::{Shortages, StableRevision, protects_old_groups};
+use lws_policies::disruption::budget::DisruptionBudgets;
+use lws_policies::disruption::surge_evictions::{Queue, SurgeEvictions};
+use lws_resources::group_size;
+use lws_resources::stored_revisions::by_key;
 
 use self::availability::Availability;
 use self::failing::StartEvidence;
@@ -29,23 +45,7 @@ use self::shortfall::Shortfall;
 use self::stuck_pods::StuckPods;
 use super::leader_workload::{Applied, LeaderWorkload, TemplateHashes, WorkloadOwnership};
 use super::template::revisions::{self, Rollback};
-use crate::cache::Cache;
-use crate::controllers::awaited_domain::AwaitedDomain;
-use crate::controllers::pending_groups::{PendingGroup, pending_groups};
-use crate::controllers::stored_revisions::by_key;
-use crate::gang_scheduling::GangSnapshot;
-use crate::model::Timers;
-use crate::model::state::reclaims;
-use crate::model::{
-    CompactMap, Deployment, GroupView, Health, Kind, Lws, ObjectKey, Pod, ReplicaSet, Revision,
-    Service, StatefulSet, Uid, VolumeClaim, was_applied_after_failure,
-};
-use crate::plan::FailedWrite;
-use crate::plan::denial::{ApiDenial, lasting_reason, without_usage};
-use crate::policies::capacity::{Shortages, StableRevision, protects_old_groups};
-use crate::policies::disruption::budget::DisruptionBudgets;
-use crate::policies::disruption::surge_evictions::{Queue, SurgeEvictions};
-use crate::resources::group_size;
+use crate::awaited_domain::AwaitedDomain;
 
 /// A LeaderWorkerSet and its related objects at one point in time.
 #[derive(Clone, Debug, PartialEq)]
@@ -417,11 +417,11 @@ impl CreateFailure {
 
 #[cfg(test)]
 mod tests {
+    use lws_fixtures::{CacheExt, default_lws, demo_with, leader};
     use serde_json::json;
 
     use super::*;
-    use crate::controllers::leaderworkerset::tests::fixture::two_ready_groups;
-    use crate::testing::{CacheExt, default_lws, demo_with, leader};
+    use crate::tests::fixture::two_ready_groups;
 
     #[test]
     fn snapshot_contains_the_objects_of_the_lws() {

@@ -19,15 +19,15 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use lws_api::names::label;
+use lws_model::state::reclaims;
+use lws_model::state::replacements::State;
+use lws_model::{Pod, state};
+use lws_plan::RecordedFailure;
+use lws_policies::hash_leaders::LeaderState;
 
 use self::order::OrderLimit;
 use super::snapshot::LwsSnapshot;
-use crate::controllers::awaited_domain::AwaitedDomain;
-use crate::controllers::hash_leaders::LeaderState;
-use crate::model::state::reclaims;
-use crate::model::state::replacements::State;
-use crate::model::{Pod, state};
-use crate::plan::RecordedFailure;
+use crate::awaited_domain::AwaitedDomain;
 
 /// The maximum number of scheduling gates that one reconcile removes from the leaders of one
 /// revision.

@@ -21,6 +21,19 @@ use std::time::Duration;
 use jiff::Timestamp;
 use lws_api::names::label;
 use lws_api::progress::RolloutProgress;
+use lws_model::state::{RestartCounts, is_lws_paused, recent_failures};
+use lws_model::{Deployment, Kind, Lws, Revision, StatefulSet, Target, Timers, wire};
+use lws_plan::events::{Action, Event};
+use lws_plan::outcome::Outcome;
+use lws_plan::ownership::check_owner;
+use lws_plan::{FailedWrite, Intent, Precondition, Purpose, Reason, Step, WriteId};
+use lws_policies::disruption::budget;
+use lws_resources::stored_revisions::by_key;
+use lws_status::conditions::surge_eviction_wait_event;
+use lws_status::patch::replace_status;
+use lws_status::record::{Stall, last_two, since};
+use lws_status::unsupported;
+use lws_status::{history, template_check};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -35,18 +48,6 @@ use super::snapshot::{LwsSnapshot, ReportedWrite};
 use super::steps::write_restart_counts;
 use super::template::selection::TemplateSource;
 use super::{events, hash, ordinal, stop};
-use crate::controllers::stored_revisions::by_key;
-use crate::model::state::{RestartCounts, is_lws_paused, recent_failures};
-use crate::model::{Deployment, Kind, Lws, Revision, StatefulSet, Target, Timers, wire};
-use crate::plan::events::{Action, Event};
-use crate::plan::outcome::Outcome;
-use crate::plan::ownership::check_owner;
-use crate::plan::{FailedWrite, Intent, Precondition, Purpose, Reason, Step, WriteId};
-use crate::policies::disruption::budget;
-use crate::status::conditions::surge_eviction_wait_event;
-use crate::status::patch::replace_status;
-use crate::status::record::{Stall, last_two, since};
-use crate::status::{history, template_check};
 
 /// The writes that conclude a reconcile.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -282,9 +283,13 @@ fn desired_status(
     let stuck = snapshot.stuck_pods.report(lws, conditions, timers);
     let delayed = delayed_recreation::report(lws, &snapshot.leaders, conditions, timers.now);
     let surge_eviction = surge_evictions::report(lws, summary, conditions, timers.now);
-    let unsupported = lws
-        .unsupported
-        .report(lws, lws.meta.generation, conditions, timers.now);
+    let unsupported = unsupported::report(
+        &lws.unsupported,
+        lws,
+        lws.meta.generation,
+        conditions,
+        timers.now,
+    );
     update.other_events.extend(rejection);
     update.other_events.extend(surge_eviction_wait_event(
         lws,

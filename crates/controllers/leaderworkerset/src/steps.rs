@@ -5,15 +5,14 @@ use std::time::Duration;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::names::annotation;
-
-use crate::model::state::RestartCounts;
-use crate::model::{Kind, Lws, Meta, Pod, Target, state};
-use crate::plan::events::{Action, Event};
-use crate::plan::metadata_patch::MetadataPatch;
-use crate::plan::{
+use lws_model::state::RestartCounts;
+use lws_model::{Kind, Lws, Meta, Pod, Target, state};
+use lws_plan::events::{Action, Event};
+use lws_plan::metadata_patch::MetadataPatch;
+use lws_plan::{
     FailedWrite, Intent, OnError, Plan, PlanError, Precondition, Reason, Step, WriteId,
 };
-use crate::status::conditions::{ConditionDetail, announce};
+use lws_status::conditions::{ConditionDetail, announce};
 
 /// Requeue delay while a leftover object, which is terminating or awaits garbage collection, blocks
 /// the name of a new object.

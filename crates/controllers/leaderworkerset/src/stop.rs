@@ -6,12 +6,12 @@ pub(super) mod old_template;
 
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use lws_api::progress::RolloutProgress;
+use lws_model::Timers;
+use lws_model::{Lws, state};
+use lws_status::progress::exceeded;
 
 use self::cause::StopCause;
 use super::context::LwsContext;
-use crate::model::Timers;
-use crate::model::{Lws, state};
-use crate::status::progress::exceeded;
 
 /// Counts of the groups of the new revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -21,4 +21,7 @@ mod stale_spec;
 mod status;
 mod surge_evictions;
 mod template_check;
+mod unschedulable;
+mod unsupported;
+mod vocabulary;
 mod worker_sts_names;

@@ -2,6 +2,10 @@
 //! write is planned.
 
 use lws_api::leaderworkerset::GroupIdentity;
+use lws_gangs::{GangReadiness, LwsGangPlan};
+use lws_model::Timers;
+use lws_policies::disruption::budget::PdbWrite;
+use lws_policies::disruption::surge_evictions::Replacements;
 
 use super::context::LwsContext;
 use super::hash::verdict::HashRollout;
@@ -14,10 +18,6 @@ use super::scheduling;
 use super::start::{self, Starts};
 use super::template::revisions::{RevisionObject, RevisionReason};
 use super::template::template_check;
-use crate::gang_scheduling::{GangReadiness, LwsGangPlan};
-use crate::model::Timers;
-use crate::policies::disruption::budget::PdbWrite;
-use crate::policies::disruption::surge_evictions::Replacements;
 
 /// All decisions of one reconcile, in the order in which they are carried out.
 pub(super) struct LwsVerdict<'a> {

@@ -1,15 +1,16 @@
 //! Predicts the outcome of a drain, a crash or a lost node for one role.
 
+use lws_api::leaderworkerset::GroupIdentity;
+use lws_model::json::{list_at, str_at};
+use lws_policies::disruption::budget_spec::min_available;
+use serde_json::Value;
+
 use super::{PredictedOutcome, waits_for_old_pods};
 use crate::capacity::CapacityWithoutNodes;
 use crate::needs::GroupNeeds;
 use crate::requests::{failed_stop_seconds, grace_seconds, planned_stop_seconds};
 use crate::set::{Manager, Set, Unit};
 use crate::verdict::{Capacity, MissingCapacity};
-use lws_api::leaderworkerset::GroupIdentity;
-use lws_core::model::json::{list_at, str_at};
-use lws_core::policies::disruption::budget_spec::min_available;
-use serde_json::Value;
 
 /// The seconds after which Kubernetes evicts the pods of a lost node by default.
 const EVICTION_SECONDS: i64 = 300;

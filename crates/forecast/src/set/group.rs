@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
+use lws_admission::set::lws::startup_probe_seconds;
 use lws_api::leaderworkerset::StartupPolicy;
 use lws_api::names::{ds_label, label};
-use lws_core::admission::set::lws::startup_probe_seconds;
-use lws_core::controllers::disaggregatedset::targets::ScalingUnit;
-use lws_core::model::json::{list_at, raw, str_at};
-use lws_core::model::wire::WirePod;
-use lws_core::model::{Health, IgnoredContainers, Pod};
+use lws_disaggregatedset::targets::ScalingUnit;
+use lws_model::json::{list_at, raw, str_at};
+use lws_model::wire::WirePod;
+use lws_model::{Health, IgnoredContainers, Pod};
 use serde::Deserialize;
 use serde_json::Value;
 

@@ -1,16 +1,16 @@
 //! The part of a set that scales on its own: a role, a sub-role or a whole LeaderWorkerSet.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use lws_admission::set::lws::{KUEUE_PARENT, KUEUE_QUEUE};
 use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSetSpec};
 use lws_api::names::{GROUP_READY, annotation};
 use lws_api::template::PodTemplate;
-use lws_core::admission::set::lws::{KUEUE_PARENT, KUEUE_QUEUE};
-use lws_core::controllers::disaggregatedset::targets::RoleLimits;
-use lws_core::model::IgnoredContainers;
-use lws_core::model::json::{list_at, raw};
-use lws_core::model::numbers::{count, unsigned};
-use lws_core::model::{Meta, Service};
-use lws_core::resources::group_size;
+use lws_disaggregatedset::targets::RoleLimits;
+use lws_model::IgnoredContainers;
+use lws_model::json::{list_at, raw};
+use lws_model::numbers::{count, unsigned};
+use lws_model::{Meta, Service};
+use lws_resources::group_size;
 use serde::Deserialize;
 use serde_json::Value;
 

@@ -1,12 +1,12 @@
 //! Tests the annotations that the forecast advises, and that admission accepts them.
 
+use lws_admission::set::{mutate, validate};
 use lws_api::names::annotation;
+use lws_model::Capabilities;
+use lws_resources::revision::revision_data;
 
 use super::*;
 use crate::{Manager, Note, PolicyChange};
-use lws_core::admission::set::{mutate, validate};
-use lws_core::model::Capabilities;
-use lws_core::resources::revision::revision_data;
 
 const NO_RESTARTS: &str = "leaderWorkerTemplate: {restartPolicy: None}";
 
@@ -72,7 +72,7 @@ fn revision(kind: Kind, object: &Value) -> Value {
     }
     let ds: lws_api::disaggregatedset::DisaggregatedSet =
         serde_json::from_value(object.clone()).unwrap();
-    let children = lws_core::restart::first_slice(&ds.into());
+    let children = crate::restart::first_slice(&ds.into());
     json!(children[0].meta.label(lws_api::names::ds_label::REVISION))
 }
 

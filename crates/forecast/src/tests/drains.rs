@@ -105,7 +105,7 @@ fn evicted_pod_of_another_workload_can_take_the_free_nodes() {
 
 #[test]
 fn index_that_waits_to_return_takes_no_node_from_a_replacement() {
-    use lws_core::model::state::replacements::{Cause, Replacement, State};
+    use lws_model::state::replacements::{Cause, Replacement, State};
 
     for (state, expected) in [
         (State::WaitingForNodes, Serves),

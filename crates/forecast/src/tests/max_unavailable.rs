@@ -1,12 +1,12 @@
 //! Tests the patch that raises `maxUnavailable`, and that admission accepts it.
 
+use lws_admission::set::{mutate, validate};
 use lws_api::names::annotation::OVERRIDES;
+use lws_model::Capabilities;
+use lws_status::message::max_unavailable_advice;
 
 use super::*;
 use crate::raise_max_unavailable;
-use lws_core::admission::set::{mutate, validate};
-use lws_core::model::Capabilities;
-use lws_core::status::message::max_unavailable_advice;
 
 const LWS_ADVICE: &str = "Add capacity, or set maxSurge to 0 and maxUnavailable to at least 1";
 const LIMITS: &str = "rolloutStrategy/rollingUpdateConfiguration";

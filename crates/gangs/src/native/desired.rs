@@ -2,14 +2,14 @@
 
 use lws_api::names::{label, role};
 use lws_api::scheduling::Scheduling;
+use lws_model::{Level, Lws, Pod, PodGroupSettings, StoredTemplate, Workload};
 
 use super::drift::compare_template;
 use super::names::{PodGroupScope, pod_group_name, worker_annotation};
 use super::parent::WorkloadSource;
 use super::resources::DesiredPodGroup;
 use super::templates::{DesiredTemplate, Sizes, templates};
-use crate::gang_scheduling::error::SchedulingError;
-use crate::model::{Level, Lws, Pod, PodGroupSettings, StoredTemplate, Workload};
+use crate::error::SchedulingError;
 
 /// Returns the PodGroup that spans the LeaderWorkerSet, or `None` at other levels and at zero
 /// replicas. `templates` are the desired PodGroup templates of the set's own Workload.

@@ -1,8 +1,9 @@
 //! Compares existing and desired scheduling settings, of which only `minCount` is mutable.
 
+use lws_model::{Disruption, PodGroupPolicy, PodGroupSettings, Workload};
+
 use super::templates::DesiredTemplate;
-use crate::gang_scheduling::error::{SchedulingError, SchedulingReason};
-use crate::model::{Disruption, PodGroupPolicy, PodGroupSettings, Workload};
+use crate::error::{SchedulingError, SchedulingReason};
 
 /// A difference that a patch can resolve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,20 +2,19 @@
 //! pods keep their PodGroup after a migration from it.
 
 use lws_api::names::label;
-
-use crate::model::identity::{is_safe_string, safe_digits};
-use crate::model::{Lws, Pod, state};
-use crate::revision::fnv::fnv_1a;
+use lws_model::identity::{is_safe_string, safe_digits};
+use lws_model::{Lws, Pod, state};
+use lws_resources::templates::fnv::fnv_1a;
 
 /// The maximum length of an object name.
 const MAX_NAME_LENGTH: usize = 253;
 /// The length of the random suffix that distinguishes a recreated group from its predecessor, so
 /// that each gets its own PodGroup.
-pub(crate) const RANDOM_SUFFIX_LENGTH: usize = 5;
+pub const RANDOM_SUFFIX_LENGTH: usize = 5;
 
 /// The pods that a PodGroup covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum PodGroupScope {
+pub enum PodGroupScope {
     /// All pods of the LeaderWorkerSet.
     Lws,
     /// All pods of a group.
@@ -27,7 +26,7 @@ pub(crate) enum PodGroupScope {
 }
 
 /// Returns `<name>-<hash of the UID>`, the name of a new Workload.
-pub(crate) fn workload_name(lws: &Lws) -> String {
+pub fn workload_name(lws: &Lws) -> String {
     // Upstream hashes Go's debug representation of the UID.
     let printed = format!("(types.UID){}", lws.meta.uid);
     let suffix = format!("-{}", safe_digits(fnv_1a(printed.as_bytes())));
@@ -35,12 +34,7 @@ pub(crate) fn workload_name(lws: &Lws) -> String {
 }
 
 /// Builds a PodGroup name. `group` and `revision` are the group index and revision labels.
-pub(crate) fn pod_group_name(
-    workload: &str,
-    scope: PodGroupScope,
-    group: &str,
-    revision: &str,
-) -> String {
+pub fn pod_group_name(workload: &str, scope: PodGroupScope, group: &str, revision: &str) -> String {
     let suffix = match scope {
         PodGroupScope::Lws => "-lws".to_owned(),
         PodGroupScope::Group => format!("-{group}-{revision}"),
@@ -58,7 +52,7 @@ fn join_truncated(base: &str, suffix: &str) -> String {
 }
 
 /// Splits a `workload-name` annotation, `<workload>[.<random suffix>]`, into its two parts.
-pub(crate) fn split_random_suffix(value: &str) -> (&str, &str) {
+pub fn split_random_suffix(value: &str) -> (&str, &str) {
     value.split_once('.').unwrap_or((value, ""))
 }
 

@@ -7,12 +7,12 @@
 use std::sync::Arc;
 
 use lws_api::names::{DS_GROUP, GROUP, annotation};
+use lws_cache::Cache;
+use lws_model::{ControllerRef, Lws, Meta, StoredTemplate, Workload};
 
 use super::names::workload_name;
 use super::workload::{WorkloadLookup, find as find_own};
-use crate::cache::Cache;
-use crate::gang_scheduling::error::{SchedulingError, SchedulingReason};
-use crate::model::{ControllerRef, Lws, Meta, StoredTemplate, Workload};
+use crate::error::{SchedulingError, SchedulingReason};
 
 /// The limit on the length of the owner chain, which guards against cycles.
 const MAX_OWNER_DEPTH: usize = 16;

@@ -7,6 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::scheduling::Scheduling;
+use lws_model::{Kind, Level, Lws, Meta, Pod, PodGroupRef, StatefulSet, state};
+use lws_plan::Purpose;
+use lws_plan::ownership::adopt_by_lws;
+use lws_resources::group_size;
 
 use super::desired::{group_pod_groups, lws_pod_group};
 use super::names::{PodGroupScope, pod_group_name, worker_annotation};
@@ -14,15 +18,9 @@ use super::parent::WorkloadSource;
 use super::templates::{DesiredTemplate, sizes, templates};
 use super::workload::WorkloadLookup;
 use super::{pod_groups, workload};
-use crate::gang_scheduling::error::{SchedulingError, SchedulingReason};
-use crate::gang_scheduling::interface::{
-    GangReadiness, GroupGangPlan, GroupInput, LwsGangPlan, LwsInput,
-};
-use crate::gang_scheduling::snapshot::GangSnapshot;
-use crate::model::{Kind, Level, Lws, Meta, Pod, PodGroupRef, StatefulSet, state};
-use crate::plan::Purpose;
-use crate::plan::ownership::adopt_by_lws;
-use crate::resources::group_size;
+use crate::error::{SchedulingError, SchedulingReason};
+use crate::interface::{GangReadiness, GroupGangPlan, GroupInput, LwsGangPlan, LwsInput};
+use crate::snapshot::GangSnapshot;
 
 /// Plans the Workload, the PodGroup that spans all groups, and the cleanup of unused PodGroups.
 pub(crate) fn plan_lws(

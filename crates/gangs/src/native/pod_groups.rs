@@ -3,16 +3,16 @@
 use std::sync::Arc;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use lws_model::{Kind, PodGroup, Target};
+use lws_plan::ownership::controller;
+use lws_plan::{Intent, OnAlreadyExists, Reason, Step};
+use lws_resources::string_map;
 
 use super::drift::{Difference, compare, drift_error};
 use super::resources::{
     DesiredPodGroup, merge_patch, pod_group, pod_group_policy_patch, workload_reference,
 };
-use crate::gang_scheduling::error::{SchedulingError, SchedulingReason};
-use crate::model::{Kind, PodGroup, Target};
-use crate::plan::ownership::controller;
-use crate::plan::{Intent, OnAlreadyExists, Reason, Step};
-use crate::resources::string_map;
+use crate::error::{SchedulingError, SchedulingReason};
 
 /// Returns the step, if any, that creates or updates the PodGroup.
 pub(crate) fn ensure(

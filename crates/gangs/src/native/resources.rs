@@ -3,28 +3,32 @@
 use k8s_openapi::api::scheduling::v1beta1 as api;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use lws_api::names::GROUP;
+use lws_model::{
+    Disruption, Kind, Lws, Meta, ObjectKey, PodGroupPolicy, PodGroupSettings, StoredTemplate,
+    Workload,
+};
+use lws_plan::ownership::controller_reference;
+use lws_resources::{int32, lws_labels, owned_metadata, string_map, to_json};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 use super::templates::DesiredTemplate;
-use crate::model::{
-    Disruption, Kind, Lws, Meta, ObjectKey, PodGroupPolicy, PodGroupSettings, StoredTemplate,
-    Workload,
-};
-use crate::plan::ownership::controller_reference;
-use crate::resources::{int32, lws_labels, owned_metadata, string_map, to_json};
 
 /// A desired PodGroup.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct DesiredPodGroup<'a> {
+pub struct DesiredPodGroup<'a> {
+    /// The set that the PodGroup belongs to.
     pub lws: &'a Lws,
+    /// The name of the PodGroup.
     pub name: String,
+    /// Its labels, in addition to the name of the set.
     pub labels: Vec<(&'static str, String)>,
     /// The Workload that becomes a second owner of the PodGroup. `None` if the Workload belongs to
     /// an owner of the LeaderWorkerSet.
     pub workload: Option<&'a Meta>,
     /// The Workload name and template name in `spec.workloadRef`.
     pub workload_ref: (String, String),
+    /// The scheduling settings of its spec.
     pub settings: PodGroupSettings,
 }
 
@@ -89,7 +93,7 @@ pub(super) fn workload_policy_patch(
 }
 
 /// Builds a PodGroup, which repeats the settings of the template that it refers to.
-pub(crate) fn pod_group(input: &DesiredPodGroup<'_>) -> Value {
+pub fn pod_group(input: &DesiredPodGroup<'_>) -> Value {
     let labels = string_map(input.labels.iter().cloned());
     let mut metadata = owned_metadata(&input.name, labels, Kind::LeaderWorkerSet, &input.lws.meta);
     if let Some(workload) = input.workload {

@@ -5,10 +5,10 @@ use lws_api::scheduling::{
     CompositePolicy, DisruptionMode, LeafPolicy, RoleScheduling, Scheduling, SchedulingConstraints,
     SharedResourceClaim,
 };
+use lws_model::{Disruption, GangClaim, Level, PodGroupPolicy, PodGroupSettings};
+use lws_resources::group_size;
 
-use crate::gang_scheduling::error::SchedulingError;
-use crate::model::{Disruption, GangClaim, Level, PodGroupPolicy, PodGroupSettings};
-use crate::resources::group_size;
+use crate::error::SchedulingError;
 
 /// A desired PodGroup template.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,7 +21,7 @@ pub struct DesiredTemplate {
 
 /// Gang sizes, in pods.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Sizes {
+pub struct Sizes {
     /// The size of a gang that spans the LeaderWorkerSet.
     pub lws: u32,
     /// The size of one group.
@@ -37,7 +37,7 @@ impl Sizes {
 
 /// Returns the scheduling [`Level`] and its templates. The policy defaults to `gang` for a PodGroup
 /// that covers one group, and otherwise to `basic`. Fails if several levels are configured.
-pub(crate) fn templates(
+pub fn templates(
     spec: &LeaderWorkerSetSpec,
     scheduling: &Scheduling,
     sizes: Sizes,
@@ -95,7 +95,7 @@ pub(crate) fn templates(
 ///
 /// `exhausted` is the number of failed groups that are no longer recreated. They are left out,
 /// because a gang that waited for their pods could never be scheduled again.
-pub(crate) fn sizes(spec: &LeaderWorkerSetSpec, existing: &[u32], exhausted: usize) -> Sizes {
+pub fn sizes(spec: &LeaderWorkerSetSpec, existing: &[u32], exhausted: usize) -> Sizes {
     let replicas = u32::try_from(spec.replicas())
         .unwrap_or_default()
         .saturating_sub(u32::try_from(exhausted).unwrap_or(u32::MAX));

@@ -1,4 +1,4 @@
-//! Workloads and PodGroups at each [level](crate::model::Level). In names, `68d7549f75` is the hash
+//! Workloads and PodGroups at each [level](lws_model::Level). In names, `68d7549f75` is the hash
 //! of the UID, `x7k2p` is the random suffix of one leader, and `7c9d4f5b8` or `r` is a revision.
 
 use std::sync::Arc;
@@ -6,6 +6,10 @@ use std::sync::Arc;
 use k8s_openapi::api::scheduling::v1beta1 as api;
 use lws_api::names::{annotation, label};
 use lws_api::scheduling::Scheduling;
+use lws_fixtures::{Builder, demo_with, leader};
+use lws_model::{Kind, Lws, Pod, PodGroup, PodGroupPolicy, PodGroupSettings, Workload};
+use lws_plan::Intent;
+use lws_plan::ownership::Ownership;
 use serde_json::{Value, json};
 
 use super::desired::group_pod_groups;
@@ -14,12 +18,8 @@ use super::names::worker_annotation;
 use super::parent::WorkloadSource;
 use super::templates::{Sizes, lws_min_count, templates};
 use super::{pod_groups, workload};
-use crate::gang_scheduling::native::resources as build;
-use crate::gang_scheduling::*;
-use crate::model::{Kind, Lws, Pod, PodGroup, PodGroupPolicy, PodGroupSettings, Workload};
-use crate::plan::Intent;
-use crate::plan::ownership::Ownership;
-use crate::testing::{Builder, demo_with, leader};
+use crate::native::resources as build;
+use crate::*;
 
 fn lws_with(spec: Value) -> Lws {
     demo_with(json!({
@@ -297,7 +297,7 @@ fn settings(value: Value) -> PodGroupSettings {
     let mut template = json!({"name": "t", "schedulingPolicy": {"gang": {"minCount": 3}}});
     json_patch::merge(&mut template, &value);
     let template: api::PodGroupTemplate = serde_json::from_value(template).unwrap();
-    crate::model::StoredTemplate::from(template).settings
+    lws_model::StoredTemplate::from(template).settings
 }
 
 #[test]
@@ -470,7 +470,7 @@ fn create_accepts_an_existing_workload_by_owner_uid() {
     else {
         panic!("expected a create")
     };
-    let crate::plan::OnAlreadyExists::AcceptIfControlled {
+    let lws_plan::OnAlreadyExists::AcceptIfControlled {
         controller,
         foreign,
     } = accept
@@ -481,7 +481,7 @@ fn create_accepts_an_existing_workload_by_owner_uid() {
     assert!(foreign.contains("not controlled by LeaderWorkerSet vllm"));
     let meta = workload_for(&lws, &json!({})).meta;
     assert_eq!(
-        crate::plan::ownership::classify(&meta, &controller),
+        lws_plan::ownership::classify(&meta, &controller),
         Ownership::Owned
     );
 }

@@ -4,16 +4,16 @@ use std::sync::Arc;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use lws_api::names::{GROUP, label};
+use lws_model::{Kind, Lws, ObjectKey, Target, Workload};
+use lws_plan::ownership::controller;
+use lws_plan::{Intent, OnAlreadyExists, Reason, Step};
+use lws_resources::string_map;
 
 use super::drift::{Difference, compare_template, drift_error};
 use super::names::workload_name;
 use super::resources as build;
 use super::templates::DesiredTemplate;
-use crate::gang_scheduling::error::{SchedulingError, SchedulingReason};
-use crate::model::{Kind, Lws, ObjectKey, Target, Workload};
-use crate::plan::ownership::controller;
-use crate::plan::{Intent, OnAlreadyExists, Reason, Step};
-use crate::resources::string_map;
+use crate::error::{SchedulingError, SchedulingReason};
 
 /// The result of looking up the Workload.
 #[derive(Clone, Debug, PartialEq)]

@@ -11,7 +11,7 @@ use lws_api::template::PodTemplate;
 use serde::Serialize;
 
 /// The values of [`VOLCANO_TOPOLOGY_MODE`].
-pub(crate) const TOPOLOGY_MODES: [&str; 2] = [DEFAULT_TOPOLOGY_MODE, "soft"];
+pub const TOPOLOGY_MODES: [&str; 2] = [DEFAULT_TOPOLOGY_MODE, "soft"];
 const DEFAULT_TOPOLOGY_MODE: &str = "hard";
 
 /// The effective Volcano annotations of a group, each with the place where it is set.
@@ -19,33 +19,41 @@ const DEFAULT_TOPOLOGY_MODE: &str = "hard";
 /// Volcano copies pod annotations only to PodGroups that it creates itself. lws therefore has to
 /// apply the annotations of the pod templates to its own PodGroups.
 #[derive(Debug)]
-pub(crate) struct VolcanoAnnotations(BTreeMap<String, (AnnotationSource, String)>);
+pub struct VolcanoAnnotations(BTreeMap<String, (AnnotationSource, String)>);
 
 /// A place for Volcano annotations, in order of decreasing precedence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum AnnotationSource {
+pub enum AnnotationSource {
     /// The LeaderWorkerSet, or the role that it is created from.
     Lws,
+    /// The metadata of the leader template.
     LeaderTemplate,
+    /// The metadata of the worker template.
     WorkerTemplate,
+    /// The metadata of the DisaggregatedSet.
     DisaggregatedSet,
 }
 
 /// `spec.networkTopology` of a PodGroup.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct NetworkTopology {
+pub struct NetworkTopology {
     mode: &'static str,
     highest_tier_allowed: u32,
 }
 
 /// The reason why the annotations describe no valid [`NetworkTopology`].
 #[derive(Debug)]
-pub(crate) enum TopologyError<'a> {
+pub enum TopologyError<'a> {
+    /// The mode has this unknown value.
     UnknownMode(AnnotationSource, &'a str),
+    /// A tier is invalid.
     InvalidTier {
+        /// Where the annotation is set.
         source: AnnotationSource,
+        /// The key of the annotation.
         key: &'static str,
+        /// Its value.
         value: &'a str,
     },
 }

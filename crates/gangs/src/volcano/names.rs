@@ -1,11 +1,10 @@
 //! The names of Volcano PodGroups.
 
 use lws_api::names::label;
-
-use crate::model::Pod;
+use lws_model::Pod;
 
 /// Builds a PodGroup name from the name, group index and revision labels of its pods.
-pub(crate) fn name(lws_name: &str, group: &str, revision: &str) -> String {
+pub fn name(lws_name: &str, group: &str, revision: &str) -> String {
     format!("{lws_name}-{group}-{revision}")
 }
 

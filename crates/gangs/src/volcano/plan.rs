@@ -3,17 +3,15 @@
 use std::collections::BTreeSet;
 
 use lws_api::scheduling::Scheduling;
+use lws_model::{Kind, Level, Lws, Pod};
+use lws_resources::group_size;
 
 use super::names::{is_member, name_for};
 use super::pod_groups::{UnusablePodGroup, check_existing, complete, create};
 use super::resources::{DesiredVolcanoGroup, volcano_group};
-use crate::gang_scheduling::error::{SchedulingError, SchedulingReason};
-use crate::gang_scheduling::interface::{
-    GangReadiness, GroupGangPlan, GroupInput, LwsGangPlan, LwsInput,
-};
-use crate::gang_scheduling::snapshot::GangSnapshot;
-use crate::model::{Kind, Level, Lws, Pod};
-use crate::resources::group_size;
+use crate::error::{SchedulingError, SchedulingReason};
+use crate::interface::{GangReadiness, GroupGangPlan, GroupInput, LwsGangPlan, LwsInput};
+use crate::snapshot::GangSnapshot;
 
 /// Deletes the unused PodGroups that the LeaderWorkerSet owns, and collects the errors of individual
 /// groups.

@@ -1,13 +1,13 @@
 //! Creates a Volcano PodGroup, or checks and completes an existing one.
 
+use lws_model::{Kind, Lws, Pod, Target, VolcanoGroup};
+use lws_plan::events::{Action, Event, Reference};
+use lws_plan::ownership::{self, ExpectedController, Ownership};
+use lws_plan::{Intent, OnAlreadyExists, OnError, Precondition, Reason, Step};
 use serde_json::Value;
 
 use super::resources::{DesiredVolcanoGroup, missing_fields};
-use crate::gang_scheduling::error::{SchedulingError, SchedulingReason};
-use crate::model::{Kind, Lws, Pod, Target, VolcanoGroup};
-use crate::plan::events::{Action, Event, Reference};
-use crate::plan::ownership::{self, ExpectedController, Ownership};
-use crate::plan::{Intent, OnAlreadyExists, OnError, Precondition, Reason, Step};
+use crate::error::{SchedulingError, SchedulingReason};
 
 /// Checks that an existing PodGroup is not terminating, and is controlled by `leader`, or by `lws` if
 /// that has `spec.scheduling`.

@@ -2,10 +2,9 @@
 //! priority of its pods.
 
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
-
-use crate::cache::PriorityClasses;
-use crate::model::ObjectKey;
-use crate::resources::group_size;
+use lws_cache::PriorityClasses;
+use lws_model::ObjectKey;
+use lws_resources::group_size;
 
 /// Returns the priority class of the group's highest-priority pod, because losing any pod stops the
 /// group. If a PriorityClass is not cached, returns the [`provisional_class`].

@@ -2,17 +2,17 @@
 
 use lws_api::leaderworkerset::{LeaderWorkerSetSpec, StartupPolicy};
 use lws_api::names::label;
+use lws_model::{Kind, Lws, Pod, VolcanoGroup};
+use lws_resources::affinity::leader_topology;
+use lws_resources::requests::Requests;
+use lws_resources::{custom_resource, group_size, lws_labels, owned_metadata, string_map};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 use super::annotations::{NetworkTopology, VolcanoAnnotations};
 use super::names::is_member;
 use super::priority::{priority_class, provisional_class};
-use crate::gang_scheduling::snapshot::GangSnapshot;
-use crate::model::{Kind, Lws, Pod, VolcanoGroup};
-use crate::resources::affinity::leader_topology;
-use crate::resources::requests::Requests;
-use crate::resources::{custom_resource, group_size, lws_labels, owned_metadata, string_map};
+use crate::snapshot::GangSnapshot;
 
 /// The pod labels that Volcano copies to the PodGroups that it creates itself.
 const POD_LABELS: [&str; 2] = ["volcano.sh/preemptable", "volcano.sh/cooldown-time"];
@@ -146,9 +146,9 @@ fn min_member(spec: &LeaderWorkerSetSpec) -> u32 {
 #[cfg(test)]
 mod tests {
     use lws_api::names::annotation;
+    use lws_fixtures::{leader, lws};
 
     use super::*;
-    use crate::testing::{leader, lws};
 
     fn build_lws(size: i64, leader: Option<&str>, worker: &str) -> Lws {
         let template = |cpu: &str| {

@@ -4,8 +4,8 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::admissionregistration::v1::WebhookClientConfig;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::ResourceExt;
-use lws_core::model::Cause;
-use lws_core::plan::denial::{WebhookCallError, WebhookFailure, is_by_metadata_protection};
+use lws_model::Cause;
+use lws_plan::denial::{WebhookCallError, WebhookFailure, is_by_metadata_protection};
 use x509_parser::pem::Pem;
 
 use super::installation::{CRDS, DryRunResult, Installation, MUTATING, VALIDATING};

@@ -1,6 +1,6 @@
 //! Checks that the API of ComputeDomains is served if their feature gate is enabled.
 
-use lws_core::model::Kind;
+use lws_model::Kind;
 
 use super::configuration::{self, uses_compute_domains};
 use super::installation::Installation;

@@ -2,7 +2,7 @@
 
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::ConfigMap;
-use lws_core::model::DisabledFeatures;
+use lws_model::DisabledFeatures;
 use serde_json::{Value, json};
 
 pub fn parse(map: &ConfigMap) -> Result<Value, serde_saphyr::Error> {

@@ -2,7 +2,7 @@
 
 use kube::ResourceExt;
 use kube::api::DynamicObject;
-use lws_core::admission::set::disabled::fields;
+use lws_admission::set::disabled::fields;
 use serde_json::Value;
 
 use super::installation::{Installation, webhook_namespaces};

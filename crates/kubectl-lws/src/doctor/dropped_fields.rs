@@ -1,13 +1,13 @@
 //! Finds the sets whose pod templates have fields that this cluster's API server silently drops.
-//! See [`lws_core::plan::dropped_fields`].
+//! See [`lws_plan::dropped_fields`].
 
 use std::collections::BTreeSet;
 
 use kube::api::{ApiResource, ListParams};
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::ds_label;
-use lws_core::model::Lws;
-use lws_core::plan::denial::is_by_metadata_protection;
+use lws_model::Lws;
+use lws_plan::denial::is_by_metadata_protection;
 use serde_json::json;
 
 use super::outcome::Check;

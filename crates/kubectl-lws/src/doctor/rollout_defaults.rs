@@ -7,7 +7,7 @@
 use kube::ResourceExt;
 use kube::api::DynamicObject;
 use lws_api::extensions::specs;
-use lws_core::model::{Meta, state};
+use lws_model::{Meta, state};
 use serde_json::Value;
 
 use super::outcome::Check;

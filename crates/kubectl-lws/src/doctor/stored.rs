@@ -4,7 +4,7 @@ use anyhow::Result;
 use kube::ResourceExt;
 use kube::api::{Api, ApiResource, DynamicObject, ListParams};
 use lws_api::rolescaler::DisaggregatedSetRoleScaler;
-use lws_core::model::decode::Lenient;
+use lws_model::decode::Lenient;
 use serde_json::Value;
 
 use super::outcome::Check;

@@ -16,12 +16,12 @@ use lws_api::names::{
     CLAIMS_FINALIZER, GROUP_READY, REPLACEMENT_GATE, annotation, ds_annotation, ds_label, label,
     role,
 };
-use lws_core::controllers::disaggregatedset::revision::upstream_hash;
-use lws_core::model::json::list_at;
-use lws_core::model::state::Annotated as _;
-use lws_core::model::state::replacements::{self, Cause};
-use lws_core::model::{Ds, Meta, state};
-use lws_core::status::conditions::{
+use lws_disaggregatedset::revision::upstream_hash;
+use lws_model::json::list_at;
+use lws_model::state::Annotated as _;
+use lws_model::state::replacements::{self, Cause};
+use lws_model::{Ds, Meta, state};
+use lws_status::conditions::{
     NODE_LOST, PODS_FAILING, PODS_STUCK, QUOTA_EXCEEDED, RECONCILING, RECREATION_DELAYED,
     REPLICA_FAILURE, STALLED, SURGE_EVICTION, UPDATE_IN_PROGRESS,
 };

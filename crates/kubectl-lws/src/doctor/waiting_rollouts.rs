@@ -11,7 +11,7 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Api, ListParams};
 use lws_api::names::label;
-use lws_core::model::Meta;
+use lws_model::Meta;
 
 use super::installation::Installation;
 use super::outcome::Check;

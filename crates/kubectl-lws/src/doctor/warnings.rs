@@ -3,9 +3,9 @@
 
 use kube::ResourceExt;
 use kube::api::DynamicObject;
+use lws_admission::set::{disaggregatedset, lws};
 use lws_api::names::ds_label;
-use lws_core::admission::set::{disaggregatedset, lws};
-use lws_core::model::Capabilities;
+use lws_model::Capabilities;
 use serde_json::json;
 
 use super::outcome::Check;

@@ -1,7 +1,7 @@
 //! Checks that the webhook configurations match this release. They are outdated if only the image
 //! was upgraded.
 
-use lws_core::model::json::list_at;
+use lws_model::json::list_at;
 use serde_json::{Value, json};
 
 use super::installation::Installation;

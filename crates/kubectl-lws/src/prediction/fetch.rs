@@ -17,16 +17,16 @@ use k8s_openapi::api::resource::v1::DeviceClass;
 use kube::api::{Api, ApiResource, DynamicObject, ListParams};
 use kube::{Client, Resource};
 use lws_api::names::{GROUP, label};
-use lws_core::model::decode::Lenient;
-use lws_core::model::json::str_at;
 use lws_forecast as forecast;
+use lws_forecast::Manager;
+use lws_model::decode::Lenient;
+use lws_model::json::str_at;
 use serde_json::Value;
 
 use crate::cluster::{Cluster, Kind};
 use crate::manager;
 use crate::manifest::Manifest;
 use crate::names::ObjectName;
-use lws_forecast::Manager;
 
 /// The time limit for listing one kind with [`Patience::Short`].
 const SHORT_TIMEOUT: Duration = Duration::from_secs(3);

@@ -3,7 +3,7 @@
 use anyhow::{Context, Result};
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::LeaderWorkerSet;
-use lws_core::model::{Ds, Lws};
+use lws_model::{Ds, Lws};
 use serde_json::Value;
 
 /// Decodes a LeaderWorkerSet into the controller's model.

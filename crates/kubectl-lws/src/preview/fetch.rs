@@ -10,12 +10,12 @@ use kube::api::{Api, DynamicObject, Patch, PatchParams};
 use kube::core::Request;
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::{ds_label, label};
-use lws_core::cache::{Cache, Change};
-use lws_core::controllers::disaggregatedset::children::DsChildren;
-use lws_core::controllers::leaderworkerset::{LwsSnapshot, observe};
-use lws_core::model::decode::Lenient;
-use lws_core::model::{Ds, Lws, wire};
-use lws_core::restart;
+use lws_cache::{Cache, Change};
+use lws_disaggregatedset::children::DsChildren;
+use lws_forecast::restart;
+use lws_leaderworkerset::{LwsSnapshot, observe};
+use lws_model::decode::Lenient;
+use lws_model::{Ds, Lws, wire};
 use serde_json::{Value, json};
 
 use super::decode::{ds, lws};
@@ -61,7 +61,7 @@ pub async fn dry_run(cluster: &Cluster, manifest: &Manifest) -> Result<DryRun> {
 pub async fn restarts_pods(cluster: &Cluster, kind: Kind, new: &Value) -> Result<bool> {
     Ok(match kind {
         Kind::LeaderWorkerSet => {
-            restart::differs_from_workload(&snapshot(cluster, lws(new.clone())?).await?)
+            lws_leaderworkerset::differs_from_workload(&snapshot(cluster, lws(new.clone())?).await?)
         }
         Kind::DisaggregatedSet => {
             let set = ds(new.clone())?;

@@ -1,8 +1,8 @@
 //! The result of a preview. These types define the JSON and YAML output.
 
 use anyhow::Result;
-use lws_core::model::state;
-use lws_core::restart::normalize;
+use lws_forecast::restart::normalize;
+use lws_model::state;
 use serde::Serialize;
 use serde_json::Value;
 

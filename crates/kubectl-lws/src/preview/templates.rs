@@ -3,9 +3,9 @@
 use anyhow::Result;
 use k8s_openapi::api::core::v1::ResourceQuota;
 use kube::api::{Api, ApiResource, GroupVersionKind, ListParams};
-use lws_core::plan::denial::{ApiDenial, is_by_metadata_protection};
-use lws_core::restart::first_slice;
-use lws_core::status::template_check;
+use lws_forecast::restart::first_slice;
+use lws_plan::denial::{ApiDenial, is_by_metadata_protection};
+use lws_status::template_check;
 use serde_json::{Value, json};
 
 use super::decode::{ds, lws};

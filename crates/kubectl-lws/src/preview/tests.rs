@@ -1,5 +1,5 @@
 use lws_api::names::annotation::{AUTO_COMPUTE_DOMAIN, EXCLUSIVE_TOPOLOGY, PAUSED};
-use lws_core::model::state;
+use lws_model::state;
 use serde_json::{Value, json};
 
 use super::report::{PAUSE_WARNING, Report, changes};

@@ -10,8 +10,8 @@ use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::{ds_label, label};
 use lws_api::rolescaler::DisaggregatedSetRoleScaler;
-use lws_core::model::membership::retain_members;
-use lws_core::model::{Health, IgnoredContainers, Lws, Pod, wire};
+use lws_model::membership::retain_members;
+use lws_model::{Health, IgnoredContainers, Lws, Pod, wire};
 
 use crate::cluster::{Cluster, Kind};
 use crate::names::ObjectName;

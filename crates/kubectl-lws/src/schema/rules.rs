@@ -8,10 +8,10 @@ use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 use anyhow::{Result, anyhow};
 use cel::objects::OptionalValue;
 use cel::{Context, Env, Program};
-use lws_core::admission::set::schema::{
+use lws_admission::set::schema::{
     child_path, entries, field_or_null, field_schema, list_key, non_null_fields,
 };
-use lws_core::model::{FieldError, FieldErrorType};
+use lws_model::{FieldError, FieldErrorType};
 use serde_json::Value;
 
 static ENV: LazyLock<Arc<Env>> = LazyLock::new(|| Arc::new(Env::stdlib()));

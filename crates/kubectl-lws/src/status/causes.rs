@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use lws_core::status::conditions::name_first_few;
+use lws_status::conditions::name_first_few;
 
 use super::reason::{Origin, Reason};
 use super::report::Report;

@@ -13,7 +13,7 @@ use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSet};
 use lws_api::names::{label, role};
-use lws_core::model::decode::Lenient;
+use lws_model::decode::Lenient;
 use serde::de::DeserializeOwned;
 
 use super::replacements;

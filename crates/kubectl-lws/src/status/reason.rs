@@ -1,9 +1,9 @@
 //! Defines [`Reason`], the explanation of why a set, group or pod is not ready.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use lws_core::model::Cause;
-use lws_core::plan::denial::lasting_reason;
-use lws_core::status::conditions::FAILED_CREATE;
+use lws_model::Cause;
+use lws_plan::denial::lasting_reason;
+use lws_status::conditions::FAILED_CREATE;
 use serde::Serialize;
 
 /// Why a set, group or pod is not ready. It is serialized as its text.

@@ -14,24 +14,23 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 use kube::ResourceExt;
 use lws_api::leaderworkerset::{GroupIdentity, SubdomainPolicy};
 use lws_api::names::{EXHAUSTED_FINALIZER, annotation, label};
-use lws_core::controllers::awaited_domain::BLOCKED_REASONS;
-use lws_core::model;
-use lws_core::model::state::{compute_domain, reclaims};
-use lws_core::model::{Cause, GroupView, Kind, Lws, Meta, Phase, SCHEDULER_REPORT, state};
-use lws_core::plan::denial::{ApiDenial, WebhookFailure};
-use lws_core::plan::ownership::{ExpectedController, Ownership, classify};
-use lws_core::plan::scheduling_gate::{DEFERRED, WAITING};
-use lws_core::policies::disruption::budget::{BUDGET_MANAGED, DISRUPTION_PROTECTED};
-use lws_core::policies::disruption::eviction::EVICTION_REFUSED;
-use lws_core::policies::faulty_nodes::explain_avoided_nodes;
-use lws_core::resources::service::explain_unusable;
-use lws_core::resources::worker_sts::worker_sts_name;
-use lws_core::status::conditions::{
+use lws_leaderworkerset::awaited_domain::BLOCKED_REASONS;
+use lws_model::state::{compute_domain, reclaims};
+use lws_model::{Cause, GroupView, Kind, Lws, Meta, Phase, SCHEDULER_REPORT, state};
+use lws_plan::denial::{ApiDenial, WebhookFailure};
+use lws_plan::ownership::{ExpectedController, Ownership, classify};
+use lws_plan::scheduling_gate::{DEFERRED, WAITING};
+use lws_policies::disruption::budget::{BUDGET_MANAGED, DISRUPTION_PROTECTED};
+use lws_policies::disruption::eviction::EVICTION_REFUSED;
+use lws_policies::faulty_nodes::explain_avoided_nodes;
+use lws_resources::service::explain_unusable;
+use lws_resources::worker_sts::worker_sts_name;
+use lws_status::conditions::{
     NODE_LOST, PODS_STUCK, PROGRESSING, RECREATION_DELAYED, REPLICA_FAILURE, STALLED,
     UNSCHEDULABLE, find, find_true,
 };
-use lws_core::status::progress::DEADLINE_EXCEEDED;
-use lws_core::status::template_check::TEMPLATE_REJECTED;
+use lws_status::progress::DEADLINE_EXCEEDED;
+use lws_status::template_check::TEMPLATE_REJECTED;
 
 use super::reason::Reason;
 use super::snapshot::{Snapshot, condition, events_for, is_leader, node_name, warnings};
@@ -199,7 +198,7 @@ fn service_conflict(snapshot: &Snapshot) -> Option<String> {
     if is_controlled_by(&service.metadata, &snapshot.lws.metadata) {
         return None;
     }
-    let service = model::Service::from(service.clone());
+    let service = lws_model::Service::from(service.clone());
     explain_unusable(&service, &Lws::from(snapshot.lws.clone()), None)
 }
 
@@ -319,7 +318,7 @@ fn held_by_finalizer(kind: &str, meta: &ObjectMeta) -> Option<Reason> {
 }
 
 /// Explains why a group has fewer pods than its size.
-fn missing_workers(snapshot: &Snapshot, leader: &model::Pod) -> Reason {
+fn missing_workers(snapshot: &Snapshot, leader: &lws_model::Pod) -> Reason {
     let lws = &snapshot.lws;
     if leader.meta.is_terminating() {
         // Say "will be recreated" only with `groupIdentity: Ordinal`. With `Hash`, a replacement
@@ -355,7 +354,7 @@ fn missing_workers(snapshot: &Snapshot, leader: &model::Pod) -> Reason {
 }
 
 /// Explains why the controller has not created the worker StatefulSet.
-fn no_worker_sts(snapshot: &Snapshot, leader: &model::Pod) -> Reason {
+fn no_worker_sts(snapshot: &Snapshot, leader: &lws_model::Pod) -> Reason {
     if let Some(topology) = state::exclusive_topology(&leader.meta.annotations) {
         let node = &leader.node;
         if !leader.is_bound() {
@@ -437,7 +436,7 @@ fn unhealthy_device(pod: &Pod) -> Option<String> {
     ))
 }
 
-fn terminating(snapshot: &Snapshot, pod: &Pod, cached: &model::Pod) -> String {
+fn terminating(snapshot: &Snapshot, pod: &Pod, cached: &lws_model::Pod) -> String {
     if pod.finalizers().iter().any(|it| it == EXHAUSTED_FINALIZER) {
         // The finalizer keeps the pods of a group that exceeded `maxGroupRestarts`.
         return "kept for inspection".to_owned();
@@ -471,7 +470,7 @@ fn wait_reason<'a>(snapshot: &'a Snapshot, leader: &Pod) -> Option<&'a str> {
 
 /// Returns advice for a pod that has no scheduling gate and no node, and that no scheduler has
 /// considered yet.
-fn unscheduled(pod: &Pod, cached: &model::Pod) -> Option<String> {
+fn unscheduled(pod: &Pod, cached: &lws_model::Pod) -> Option<String> {
     if cached.is_bound() || cached.phase == Phase::Failed {
         return None;
     }
@@ -523,7 +522,7 @@ fn node_problem(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
     Some(format!("node {name} is not ready"))
 }
 
-fn unready(pod: &model::Pod, status: &PodStatus) -> Option<String> {
+fn unready(pod: &lws_model::Pod, status: &PodStatus) -> Option<String> {
     if pod.phase == Phase::Failed {
         let details = [&status.reason, &status.message].map(Option::as_deref);
         let details = Vec::from_iter(details.into_iter().flatten());

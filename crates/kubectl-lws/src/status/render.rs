@@ -4,7 +4,7 @@ use std::io::IsTerminal;
 
 use jiff::Timestamp;
 use lws_api::failure::RecentFailure;
-use lws_core::model::EVICTED;
+use lws_model::EVICTED;
 
 use super::causes::Causes;
 use super::reason::Reason;

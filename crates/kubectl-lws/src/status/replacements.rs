@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 use lws_api::leaderworkerset::LeaderWorkerSet;
-use lws_core::model::state::replacements::{self, Cause, State};
-use lws_core::model::{Lws, Meta};
-use lws_core::status::conditions::{SURGE_EVICTION, find_true};
+use lws_model::state::replacements::{self, Cause, State};
+use lws_model::{Lws, Meta};
+use lws_status::conditions::{SURGE_EVICTION, find_true};
 use serde::Serialize;
 
 use crate::objects::is_controlled_by;

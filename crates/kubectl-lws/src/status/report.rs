@@ -11,10 +11,10 @@ use lws_api::disaggregatedset::{DisaggregatedSet, ReplicaStatus};
 use lws_api::failure::RecentFailure;
 use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSet};
 use lws_api::names::label;
-use lws_core::controllers::group::remaining_backoff;
-use lws_core::model::state::RestartCounts;
-use lws_core::model::state::replacements::Cause;
-use lws_core::model::{IgnoredContainers, Meta, state};
+use lws_group::remaining_backoff;
+use lws_model::state::RestartCounts;
+use lws_model::state::replacements::Cause;
+use lws_model::{IgnoredContainers, Meta, state};
 use serde::Serialize;
 
 use super::reason::Reason;

@@ -5,14 +5,14 @@ use json_patch::Patch;
 use k8s_openapi::api::core::v1::Event;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::disaggregatedset::{DisaggregatedSet, ReplicaStatus};
-use lws_core::plan::events::GROUP_FAILED;
-use lws_core::policies::faulty_nodes::explain_avoided_nodes;
-use lws_core::status::conditions::{
+use lws_plan::events::GROUP_FAILED;
+use lws_policies::faulty_nodes::explain_avoided_nodes;
+use lws_status::conditions::{
     NODE_LOST, PODS_FAILING, PODS_STUCK, PROGRESSING, REPLICA_FAILURE, STALLED, UNSCHEDULABLE,
     find_true,
 };
-use lws_core::status::message::rollout_remedy;
-use lws_core::status::template_check::TEMPLATE_REJECTED;
+use lws_status::message::rollout_remedy;
+use lws_status::template_check::TEMPLATE_REJECTED;
 use serde::Serialize;
 
 use super::reasons::{ignored_disruption_policy, refused_eviction, without_scheduler_report};

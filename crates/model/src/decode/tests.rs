@@ -7,7 +7,7 @@ use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::rolescaler::DisaggregatedSetRoleScaler;
 
 use super::*;
-use crate::model::{Pod, wire};
+use crate::{Pod, wire};
 
 /// A time that Kubernetes stores, but that is beyond the range of `Timestamp`.
 const OUT_OF_RANGE: &str = "9999-12-31T00:00:00Z";

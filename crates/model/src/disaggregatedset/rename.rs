@@ -16,7 +16,7 @@ use serde_json::Value;
 /// A rename usually keeps the scaling mode, so an added name is first compared with the removed
 /// names that had a scaler. But if the update adds more names with scalers than it removes, some
 /// roles had no scaler before. Those are recognized by their content.
-pub(crate) fn previous_names<'a, T: PartialEq>(
+pub fn previous_names<'a, T: PartialEq>(
     name: &str,
     before: &BTreeMap<&'a str, T>,
     after: &BTreeMap<&str, T>,
@@ -86,7 +86,7 @@ fn difference<'a, 'm, T>(
 }
 
 /// Returns whether the role `name`, or one of its sub-roles, has `scaling.mode: External`.
-pub(crate) fn has_scaler(ds: &DisaggregatedSetSpec, name: &str) -> bool {
+pub fn has_scaler(ds: &DisaggregatedSetSpec, name: &str) -> bool {
     let is_scaled = |role: &Role| {
         if !role.has_sub_roles() {
             return role.scaling_mode() == ScalingMode::External;
@@ -103,13 +103,14 @@ pub(crate) fn has_scaler(ds: &DisaggregatedSetSpec, name: &str) -> bool {
 /// The group size and the containers of a role, by which a renamed role is recognized. A role and
 /// its LeaderWorkerSets have the same content.
 #[derive(Debug, PartialEq)]
-pub(crate) struct RoleContent {
+pub struct RoleContent {
     size: i32,
     values: Vec<Value>,
 }
 
 impl RoleContent {
-    pub(crate) fn new(spec: &LeaderWorkerSetSpec) -> Self {
+    /// Reads the content from the templates of `spec`.
+    pub fn new(spec: &LeaderWorkerSetSpec) -> Self {
         let group = &spec.leader_worker_template;
         let templates = [group.leader_template(), &group.worker_template];
         let mut values = Vec::new();
@@ -124,7 +125,7 @@ impl RoleContent {
 
     /// Maps each role's name to the group size and containers by which a renamed role is
     /// recognized.
-    pub(crate) fn of_roles(ds: &DisaggregatedSetSpec) -> BTreeMap<&str, Option<Self>> {
+    pub fn of_roles(ds: &DisaggregatedSetSpec) -> BTreeMap<&str, Option<Self>> {
         ds.roles
             .iter()
             .map(|role| (role.name.as_str(), role.spec.as_ref().map(Self::new)))
@@ -134,7 +135,7 @@ impl RoleContent {
 
 #[cfg(test)]
 mod tests {
-    use crate::model::rename::*;
+    use crate::rename::*;
 
     /// Parses entries such as `a=1`: the name `a` with the content `1`.
     fn entries(text: &str) -> BTreeMap<&str, &str> {

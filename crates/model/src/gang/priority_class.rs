@@ -2,7 +2,7 @@
 
 use k8s_openapi::api::scheduling::v1 as scheduling;
 
-use crate::model::Meta;
+use crate::Meta;
 
 /// The cached fields of a PriorityClass.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -7,7 +7,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
-use crate::model::{Meta, ObjectKey};
+use crate::{Meta, ObjectKey};
 
 /// The cached fields of a PodGroup of `scheduling.volcano.sh/v1beta1`.
 #[derive(Clone, Debug, PartialEq)]

@@ -5,7 +5,7 @@
 
 use jiff::{SignedDuration, Timestamp};
 
-use crate::model::Pod;
+use crate::Pod;
 
 /// Returns the time from which all `pods` have been ready for `min_ready_seconds`.
 ///
@@ -32,16 +32,13 @@ pub fn available_at<'a>(
 mod tests {
     use serde_json::json;
 
-    use crate::model::availability::*;
-
-    use crate::testing::{self, at};
+    use super::*;
+    use crate::testing::{at, pod_with_status};
 
     fn pod(status: &str, since: Option<i64>) -> Pod {
         let since = since.map(|second| at(second).to_string());
-        testing::pod("x-0")
-            .phase("Running")
-            .condition(json!({"type": "Ready", "status": status, "lastTransitionTime": since}))
-            .build()
+        let ready = json!({"type": "Ready", "status": status, "lastTransitionTime": since});
+        pod_with_status(json!({"phase": "Running", "conditions": [ready]}))
     }
 
     #[test]

@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use super::GroupView;
-use crate::model::numbers::count;
-use crate::model::{IgnoredContainers, Pod};
+use crate::numbers::count;
+use crate::{IgnoredContainers, Pod};
 
 /// Whether a group is serving, or why it is not. If several variants apply, the first is used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,7 +70,7 @@ impl GroupView<'_> {
 
     /// Like [`health`](Self::health), but a ready group also counts as `Leaving` if one of its
     /// `workers` is terminating.
-    pub(crate) fn health_with(self, workers: &[Arc<Pod>], is_ready: bool) -> Health {
+    pub fn health_with(self, workers: &[Arc<Pod>], is_ready: bool) -> Health {
         if is_ready && workers.iter().any(|pod| pod.meta.is_terminating()) {
             return Health::Leaving;
         }

@@ -131,7 +131,7 @@ pub fn sha256_hex(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use crate::model::identity::*;
+    use crate::identity::*;
 
     /// Returns the number that is encoded as `text`.
     fn random_for(text: &str) -> u128 {

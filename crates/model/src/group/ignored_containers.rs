@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use lws_api::failure::{FailureAction, FailurePolicy};
 
-use crate::model::{Lws, Pod};
+use crate::{Lws, Pod};
 
 /// The containers that a `failurePolicy` rule with the action `Ignore` matches for any exit code.
 /// They may be unready without making their group unready.
@@ -83,7 +83,8 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::testing::pod;
+    use crate::testing::decode;
+    use crate::wire::WirePod;
 
     fn ignored(rules: &Value) -> IgnoredContainers {
         let policy: FailurePolicy = serde_json::from_value(json!({"rules": rules})).unwrap();
@@ -93,14 +94,14 @@ mod tests {
     /// Builds a pod with the containers `main` and `log`, and the sidecar `proxy`.
     fn with_unready(unready: &[&str]) -> Pod {
         let status = |name: &str| json!({"name": name, "restartCount": 0, "ready": !unready.contains(&name)});
-        pod("x-0")
-            .spec(json!({"initContainers": [{"name": "proxy", "restartPolicy": "Always"}]}))
-            .phase("Running")
-            .status(json!({
+        decode::<WirePod, _>(json!({
+            "spec": {"initContainers": [{"name": "proxy", "restartPolicy": "Always"}]},
+            "status": {
+                "phase": "Running",
                 "initContainerStatuses": [status("proxy")],
                 "containerStatuses": [status("main"), status("log")],
-            }))
-            .build()
+            },
+        }))
     }
 
     #[test]

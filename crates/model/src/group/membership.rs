@@ -13,8 +13,8 @@ use std::collections::BTreeMap;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::label;
 
-use crate::model::identity::{parse_ordinal, short_key};
-use crate::model::{Lws, Meta, Pod, state};
+use crate::identity::{parse_ordinal, short_key};
+use crate::{Lws, Meta, Pod, state};
 
 /// Length to which the API server truncates `generateName`.
 const MAX_GENERATED_PREFIX_LEN: usize = 58;
@@ -50,7 +50,7 @@ pub fn retain_members<T>(lws: &Lws, pods: &mut Vec<T>, metadata: impl Fn(&T) -> 
 }
 
 /// Returns whether the name, labels and owner of `pod` are those of a leader of `lws`.
-pub(crate) fn is_leader(lws: &Lws, pod: &Meta) -> bool {
+pub fn is_leader(lws: &Lws, pod: &Meta) -> bool {
     let (lws_name, name, owner) = (
         &*lws.key().name,
         &*pod.key.name,
@@ -80,7 +80,7 @@ pub(crate) fn is_leader(lws: &Lws, pod: &Meta) -> bool {
 
 /// Returns whether the name, labels and owner of `pod` are those of a worker of a current or former
 /// leader of `lws`.
-pub(crate) fn is_worker(lws: &Lws, pod: &Meta) -> bool {
+pub fn is_worker(lws: &Lws, pod: &Meta) -> bool {
     worker_ordinal(lws, pod).is_some()
 }
 
@@ -103,7 +103,7 @@ fn worker_ordinal(lws: &Lws, pod: &Meta) -> Option<u32> {
 }
 
 /// Returns the ordinal of `pod` if it is named like a worker of `leader`, in a group of any size.
-pub(crate) fn worker_ordinal_of(leader: &Pod, pod: &Pod) -> Option<u32> {
+pub fn worker_ordinal_of(leader: &Pod, pod: &Pod) -> Option<u32> {
     [&*leader.hostname, &*leader.key().name]
         .iter()
         .find_map(|parent| ordinal_in(parent, &pod.key().name))
@@ -111,7 +111,7 @@ pub(crate) fn worker_ordinal_of(leader: &Pod, pod: &Pod) -> Option<u32> {
 }
 
 /// Returns whether `name` is the name of the worker StatefulSet and the Service of the pod's group.
-pub(crate) fn is_group_name(name: &str, pod: &Meta) -> bool {
+pub fn is_group_name(name: &str, pod: &Meta) -> bool {
     suffix(pod.label(label::NAME), name) == Some(short_key(pod.label(label::GROUP_INDEX)))
 }
 

@@ -4,8 +4,8 @@ use jiff::Timestamp;
 use lws_api::names::label;
 
 use super::{Group, GroupView};
-use crate::model::numbers::count;
-use crate::model::{Lws, Pod, state};
+use crate::numbers::count;
+use crate::{Lws, Pod, state};
 
 /// The scheduling state of a group. If several variants apply, the first is used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,7 +88,7 @@ impl Group {
     }
 
     /// Returns whether the group has fewer pods than its size.
-    pub(crate) fn lacks_pods(&self) -> bool {
+    pub fn lacks_pods(&self) -> bool {
         self.leader.group_size() > Some(count(self.pods()))
     }
 

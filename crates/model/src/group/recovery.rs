@@ -9,7 +9,7 @@ use std::sync::Arc;
 use jiff::{SignedDuration, Timestamp};
 use lws_api::failure::FailurePolicy;
 
-use crate::model::{Group, Lws, Pod, state};
+use crate::{Group, Lws, Pod, state};
 
 /// How long a rollout waits for an unready or unschedulable pod before it deletes old groups
 /// because of that pod.

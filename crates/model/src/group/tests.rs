@@ -1,11 +1,13 @@
 //! Each table starts from a ready group of three pods, changes one thing, and lists the predicates
 //! that then hold.
 
+use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::annotation;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::model::{CompactMap, Phase, wire};
+use crate::testing::{at, decode, pod_with_status};
+use crate::{CompactMap, Phase, wire};
 
 const REVISION: &str = "new";
 
@@ -17,10 +19,6 @@ struct Objects {
 
 /// A description, a change to the ready group, and the expected result.
 type Case<T> = (&'static str, fn(&mut Objects), T);
-
-fn at(second: i64) -> Timestamp {
-    Timestamp::from_second(second).unwrap()
-}
 
 fn metadata(name: &str, owner_uid: &str) -> Value {
     json!({
@@ -79,7 +77,9 @@ impl Objects {
 
     fn group(&self) -> Group {
         Group::of_pods(
-            &crate::testing::lws("demo").build(),
+            &decode::<LeaderWorkerSet, _>(
+                json!({"metadata": {}, "spec": {"leaderWorkerTemplate": {"workerTemplate": {}}}}),
+            ),
             self.leader.clone().into(),
             self.workers.clone(),
         )
@@ -372,7 +372,7 @@ fn ignored_container_of_a_worker_keeps_a_group_ready_but_that_of_the_leader_does
     let containers =
         ["c", "log"].map(|name| json!({"name": name, "restartCount": 0, "ready": name == "c"}));
     let status = json!({"containerStatuses": containers});
-    let degraded = crate::testing::pod("x").status(status).build();
+    let degraded = pod_with_status(status);
     let stop_log = |pod: &mut Pod| {
         pod.ready = false;
         pod.partial_readiness = degraded.partial_readiness.clone();

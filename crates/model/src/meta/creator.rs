@@ -4,7 +4,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use lws_api::names::{FIELD_MANAGER, annotation};
 
 use super::cached_keys::is_cached_key;
-use crate::model::is_tool_key;
+use crate::is_tool_key;
 
 /// The prefix of the labels that Velero adds to the objects that it restores.
 const RESTORE_PREFIX: &str = "velero.io/";

@@ -1,6 +1,6 @@
 //! References to the objects that the controllers write.
 
-use crate::model::{Kind, Meta, ObjectKey};
+use crate::{Kind, Meta, ObjectKey};
 
 /// An object by kind and name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

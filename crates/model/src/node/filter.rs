@@ -7,7 +7,7 @@ use lws_api::template::{ContainerRef, PodTemplate};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::model::{Node, NodeTaint, is_positive};
+use crate::{Node, NodeTaint, is_positive};
 
 /// The size limit, in bytes, for a node selector, affinity or list of tolerations. Larger ones are
 /// ignored, because each is compared with every node.
@@ -143,25 +143,24 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::testing::node;
+    use crate::testing::decode;
+    use crate::wire::WireNode;
 
     #[test]
     fn nodes_are_filtered_by_labels_resources_and_taints() {
         let taint = |key: &str| json!({"taints": [{"key": key, "effect": "NoSchedule"}]});
         let gpus = json!({"allocatable": {"cpu": "8", "nvidia.com/gpu": "8"}});
+        let node = |name: &str, labels: Value, status: &Value, spec: Value| -> Node {
+            let metadata = json!({"name": name, "labels": labels});
+            decode::<WireNode, _>(json!({"metadata": metadata, "spec": spec, "status": status}))
+        };
+        let unreachable = taint("node.kubernetes.io/unreachable");
         let nodes = [
-            node("used")
-                .label("tier", 2)
-                .status(gpus.clone())
-                .spec(taint("gpu")),
-            node("gpu")
-                .label("tier", 3)
-                .status(gpus.clone())
-                .spec(taint("gpu")),
-            node("reserved").status(gpus).spec(taint("team")),
-            node("cpu").spec(taint("node.kubernetes.io/unreachable")),
-        ]
-        .map(|node| node.build());
+            node("used", json!({"tier": "2"}), &gpus, taint("gpu")),
+            node("gpu", json!({"tier": "3"}), &gpus, taint("gpu")),
+            node("reserved", json!({}), &gpus, taint("team")),
+            node("cpu", json!({}), &json!({}), unreachable),
+        ];
         let limits = |name: &str, amount: Value| json!({"containers": [{"resources": {"limits": {name: amount}}}]});
         let term = |kind: &str, key: &str, operator: &str, values: &[&str]| {
             let term = json!({kind: [{"key": key, "operator": operator, "values": values}]});

@@ -4,7 +4,7 @@
 use lws_api::names::TPU_RESOURCE;
 use serde_json::json;
 
-use crate::model::{Quantity, wire};
+use crate::{Quantity, wire};
 
 /// The known accelerators whose resource name does not end in `/gpu`. Unknown extended resources
 /// are not counted, because they may be other devices, such as network adapters.

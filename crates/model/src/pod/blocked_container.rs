@@ -1,6 +1,6 @@
 //! Containers that their kubelet fails to start.
 
-use crate::model::wire;
+use crate::wire;
 
 /// The kubelet's messages are truncated to this many characters, to bound the cache's memory.
 const MAX_CHARS: usize = 256;

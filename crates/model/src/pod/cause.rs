@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use lws_api::names::{COMPUTE_DOMAIN_CLAIM, env};
 
-use crate::model::{ContainerFault, Pod, wire};
+use crate::{ContainerFault, Pod, wire};
 
 /// The start of the message that describes an unschedulable pod.
 pub const SCHEDULER_REPORT: &str = "The scheduler reports for pod ";
@@ -20,7 +20,7 @@ pub enum Cause {
     /// The scheduler waits for a ResourceClaim.
     Claim(AwaitedClaim),
     /// The scheduler has found no node. The value has [its
-    /// reasons](crate::model::SchedulerReport::reasons).
+    /// reasons](crate::SchedulerReport::reasons).
     Unschedulable(Box<str>),
     /// The pod has a node, but [no sandbox](Pod::lacks_sandbox).
     NoSandbox,

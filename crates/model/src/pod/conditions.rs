@@ -13,7 +13,7 @@ pub(crate) const TERMINATION_TARGET: &str = "TerminationTarget";
 /// The reason with which Kueue evicts a group that has not become ready in time. lws counts it as a
 /// failed start, and all other reasons of Kueue as disruptions.
 // Test: `only_a_timeout_of_kueue_is_no_disruption`.
-pub(crate) const KUEUE_TIMEOUT: &str = "WorkloadEvictedDueToPodsReadyTimeout";
+pub const KUEUE_TIMEOUT: &str = "WorkloadEvictedDueToPodsReadyTimeout";
 
 /// The reason of the `DisruptionTarget` condition that the Eviction API sets.
 pub const EVICTED: &str = "EvictionByEvictionAPI";

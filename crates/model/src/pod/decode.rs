@@ -9,9 +9,9 @@ use serde_json::value::RawValue;
 use super::conditions::{DISRUPTION_TARGET, TERMINATION_TARGET};
 use super::restart::{is_sidecar, restarts};
 use super::{Phase, Pod, accelerators};
-use crate::model::state::compute_domain::is_valid_name;
-use crate::model::text::truncate;
-use crate::model::{
+use crate::state::compute_domain::is_valid_name;
+use crate::text::truncate;
+use crate::{
     AwaitedClaim, BlockedContainer, Meta, PartialReadiness, PodConditions, SchedulerReport, state,
     wire,
 };
@@ -228,7 +228,7 @@ fn requests_tpus(spec: &wire::PodSpec) -> bool {
 }
 
 /// Returns whether a resource quantity has a non-zero digit before its suffix or exponent.
-pub(crate) fn is_positive(quantity: &str) -> bool {
+pub fn is_positive(quantity: &str) -> bool {
     let mut number = quantity
         .chars()
         .take_while(|c| c.is_ascii_digit() || matches!(c, '+' | '-' | '.'));
@@ -240,11 +240,8 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::testing::{self, decode};
-
-    fn pod(status: Value) -> Pod {
-        testing::pod("x-0").status(status).build()
-    }
+    use crate::testing::{decode, pod_with_status as pod};
+    use crate::wire::WirePod;
 
     #[test]
     fn group_ready_is_unknown_until_it_is_written() {
@@ -306,7 +303,7 @@ mod tests {
                 false,
             ),
         ] {
-            let pod: Pod = decode(json!({"spec": spec}));
+            let pod: Pod = decode::<WirePod, _>(json!({"spec": spec}));
             assert_eq!(pod.requests_tpus, has_tpus, "{spec}");
         }
     }

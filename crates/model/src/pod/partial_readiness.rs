@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::model::{CompactList, wire};
+use crate::{CompactList, wire};
 
 /// The names of the ready and the unready containers of a pod that has both.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::Phase;
-use crate::model::text::truncate;
-use crate::model::wire;
+use crate::text::truncate;
+use crate::wire;
 
 /// A restarted container and its last termination.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -103,14 +103,9 @@ pub(super) fn is_sidecar(spec: &wire::PodSpec, container: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{Value, json};
+    use serde_json::json;
 
-    use crate::model::Pod;
-    use crate::testing;
-
-    fn pod(status: Value) -> Pod {
-        testing::pod("x-0").status(status).build()
-    }
+    use crate::testing::pod_with_status as pod;
 
     #[test]
     fn restarts_count_only_in_pending_or_running_pods() {

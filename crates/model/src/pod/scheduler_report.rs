@@ -19,11 +19,11 @@ pub struct SchedulerReport {
     /// pods get only a message such as `parent pod group is unschedulable`.
     pub is_about_nodes: bool,
     /// Whether a volume rules out a node that has room for the pod, or rules out all nodes.
-    pub(crate) is_held_by_volume: bool,
+    pub is_held_by_volume: bool,
     /// Whether other pods or a shared ResourceClaim rule out a node that has room for the pod.
-    pub(crate) is_held_by_other_pods: bool,
+    pub is_held_by_other_pods: bool,
     /// Whether no node could run the pod even if all its other pods left.
-    pub(crate) fits_no_empty_node: bool,
+    pub fits_no_empty_node: bool,
     pub(crate) is_not_admitted: bool,
 }
 

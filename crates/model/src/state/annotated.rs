@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use crate::model::{CompactMap, Meta};
+use crate::{CompactMap, Meta};
 
 /// An object or template that has annotations. The controllers, the webhooks and the kubectl plugin
 /// each represent pods differently. This trait lets them share the code that reads annotations.

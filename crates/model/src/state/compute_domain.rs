@@ -1,4 +1,4 @@
-//! The annotations that request [ComputeDomains](crate::model::ComputeDomain), and those that tell
+//! The annotations that request [ComputeDomains](crate::ComputeDomain), and those that tell
 //! a pod which ComputeDomain to join.
 
 use lws_api::names::{annotation, ds_annotation};

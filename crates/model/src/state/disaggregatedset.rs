@@ -7,7 +7,7 @@ use lws_api::names::ds_annotation;
 use serde_json::json;
 
 use super::Annotation;
-use crate::model::Meta;
+use crate::Meta;
 
 /// Returns how many groups a DisaggregatedSet's child LeaderWorkerSet was meant to have while its
 /// revision was the newest. A rollout lowers the child's `spec.replicas`, but not this number.

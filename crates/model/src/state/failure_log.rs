@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use lws_api::capacity::{AvoidNodes, MAX_AVOIDED_NODES, NodeFailure};
 use lws_api::names::label;
 
-use crate::model::text::truncate;
-use crate::model::{Ds, Kind, Lws, Phase, Pod, Target, Uid};
+use crate::text::truncate;
+use crate::{Ds, Kind, Lws, Phase, Pod, Target, Uid};
 
 /// The recent pod failures from which `capacityPolicy.avoidNodes` decides which nodes to avoid.
 ///
@@ -63,7 +63,7 @@ impl FailureLog {
 
 /// Builds an entry of `status.nodeFailures` for a pod that failed to start. Only the pod's own node
 /// is blamed.
-pub(crate) fn failed_start_of(pod: &Pod, lws: &Lws, reason: &str) -> NodeFailure {
+pub fn failed_start_of(pod: &Pod, lws: &Lws, reason: &str) -> NodeFailure {
     let revision = Some(pod.meta.label(label::REVISION)).filter(|it| !lws.was_ever_available(it));
     NodeFailure {
         node: pod.node.to_string(),
@@ -78,12 +78,7 @@ pub(crate) fn failed_start_of(pod: &Pod, lws: &Lws, reason: &str) -> NodeFailure
 /// Builds an entry of `status.nodeFailures` for a pod, `failed`, that failed to start when it is
 /// unclear which node is at fault. The entry lists the nodes of `failed` and of `pods`, up to a
 /// limit.
-pub(crate) fn failed_start_among(
-    pods: &[&Pod],
-    failed: &Pod,
-    lws: &Lws,
-    reason: &str,
-) -> NodeFailure {
+pub fn failed_start_among(pods: &[&Pod], failed: &Pod, lws: &Lws, reason: &str) -> NodeFailure {
     let mut nodes = BTreeSet::new();
     for pod in std::iter::once(&failed).chain(pods) {
         if pod.is_bound() && nodes.len() < MAX_AVOIDED_NODES {
@@ -103,7 +98,7 @@ pub(crate) fn failed_start_among(
 /// Returns `None` if a pod is unscheduled. Also returns `None` if the group has several pods and
 /// all are Pending, because an image or a volume is then the likelier cause.
 // Test: `missed_deadline_counts_against_the_nodes_that_can_have_caused_it`.
-pub(crate) fn missed_deadline(
+pub fn missed_deadline(
     pods: &[&Pod],
     unready: &Pod,
     lws: &Lws,

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use lws_api::names::annotation;
 
 use super::{Annotation, UidBinding};
-use crate::model::Meta;
+use crate::Meta;
 
 /// Returns whether all pods of the leader's group have ever been ready at the same time. This is
 /// recorded only for sets with `failurePolicy` deadlines, `avoidNodes` or a `disruptionPolicy`.

@@ -3,7 +3,7 @@
 use lws_api::names::annotation;
 
 use super::{Annotation, UidBinding};
-use crate::model::{Meta, Pod, Restart};
+use crate::{Meta, Pod, Restart};
 
 /// The container restarts of a pod that do not make its group fail. These are:
 /// - Restarts that matched an `Ignore` rule of `failurePolicy`.

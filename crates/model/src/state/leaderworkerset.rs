@@ -5,7 +5,7 @@ use jiff::Timestamp;
 use lws_api::names::annotation;
 
 use super::Annotation;
-use crate::model::Meta;
+use crate::Meta;
 
 /// Returns the `spec.replicas` that the LeaderWorkerSet had when lws last wrote the leaders'
 /// StatefulSet or Deployment. That workload's own replica count can also include surge groups.

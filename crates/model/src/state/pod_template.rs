@@ -5,7 +5,7 @@ use lws_api::leaderworkerset::SubGroupPolicyType;
 use lws_api::names::annotation;
 
 use super::{Annotated, Annotation};
-use crate::model::{Level, Meta};
+use crate::{Level, Meta};
 
 /// Returns the number of pods in the pod's group, including the leader.
 pub fn group_size(pod: &Meta) -> Option<u32> {

@@ -2,13 +2,13 @@
 
 use lws_api::failure::{MAX_RECENT_FAILURES, RecentFailure};
 
-use crate::model::FailureClass;
+use crate::FailureClass;
 
 /// Merges two lists of failures, newest first and without duplicates. If the result is too long,
 /// evictions and preemptions are dropped first, so that a node drain does not displace crashes.
 ///
 /// The order is total, so merging the same failures again changes nothing.
-pub(crate) fn merge(known: &[RecentFailure], new: &[RecentFailure]) -> Vec<RecentFailure> {
+pub fn merge(known: &[RecentFailure], new: &[RecentFailure]) -> Vec<RecentFailure> {
     let mut all = [known, new].concat();
     all.sort_by(|a, b| b.time.cmp(&a.time).then_with(|| a.pod.cmp(&b.pod)));
     all.dedup_by(|a, b| a.time == b.time && a.pod == b.pod);
@@ -37,7 +37,7 @@ fn is_eviction(failure: &RecentFailure) -> bool {
 }
 
 /// Formats a failure, as in `Pod llm-0-1 on node a failed (OOMKilled, container c, exit code 137)`.
-pub(crate) fn describe(failure: &RecentFailure) -> String {
+pub fn describe(failure: &RecentFailure) -> String {
     let mut text = format!("Pod {}", failure.pod);
     if let Some(node) = &failure.node {
         text.push_str(&format!(" on node {node}"));

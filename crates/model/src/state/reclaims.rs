@@ -15,7 +15,7 @@ use lws_api::capacity::{CapacityPolicy, ReclaimStatus, ReclaimedGroup};
 use lws_api::names::label;
 
 use super::UidBinding;
-use crate::model::{Lws, Meta, clock};
+use crate::{Lws, Meta, clock};
 
 /// How long lws waits for a group's pods to disappear after deleting the group to free its
 /// capacity. After that, a pod that is stuck terminating no longer delays the deletion of the next
@@ -36,7 +36,7 @@ const AVOIDANCE_PERIOD: Duration = Duration::from_secs(600);
 /// free its capacity. Returns `None` if the set is terminating or its spec cannot be decoded.
 ///
 /// A set without a `capacityPolicy` has the default deadline if it [reclaims capacity during its
-/// rollouts](crate::cache::Cache::reclaims_capacity), or if another role can make it do so.
+/// rollouts](lws_cache::Cache::reclaims_capacity), or if another role can make it do so.
 pub fn deadline(lws: &Lws) -> Option<Duration> {
     if lws.meta.is_terminating() || lws.unsupported.is_undecodable() {
         return None;

@@ -8,7 +8,7 @@ use lws_api::names::annotation;
 use serde::{Deserialize, Serialize};
 
 use super::Annotation;
-use crate::model::Meta;
+use crate::Meta;
 
 /// The maximum number of entries, which keeps the annotation below the size limit of Kubernetes.
 pub const MAX_ENTRIES: usize = 500;
@@ -200,14 +200,19 @@ pub fn encode(entries: &[Replacement]) -> Annotation {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
-    use crate::testing::{at, leader_sts};
+    use crate::StatefulSet;
+    use crate::testing::{at, decode};
+    use crate::wire::WireStatefulSet;
 
     #[test]
     fn entry_is_never_older_than_its_workload() {
         let (key, value) = encode(&[Replacement::new("demo-0", Cause::Eviction, at(-900))]);
-        let sts = leader_sts("demo").created_at(at(-10));
-        let entries = read(&sts.annotation(key, value).build().meta);
+        let metadata = json!({"creationTimestamp": at(-10), "annotations": {key: value}});
+        let sts = decode::<WireStatefulSet, StatefulSet>(json!({"metadata": metadata}));
+        let entries = read(&sts.meta);
         assert_eq!(entries[0].since, at(-10));
     }
 

@@ -9,7 +9,7 @@ use lws_api::names::annotation;
 use serde_json::{Value, json};
 
 use super::UidBinding;
-use crate::model::{Meta, Uid};
+use crate::{Meta, Uid};
 
 /// An invalid annotation value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -65,7 +65,7 @@ impl RestartCounts {
     }
 
     /// Parses the `group-restart-counts` annotation. An empty string means no counts.
-    pub(crate) fn parse(text: &str) -> Result<Self, RestartCountsError> {
+    pub fn parse(text: &str) -> Result<Self, RestartCountsError> {
         if text.is_empty() {
             return Ok(Self::default());
         }

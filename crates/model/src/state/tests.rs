@@ -4,7 +4,7 @@ use lws_api::names::{annotation, ds_annotation, label};
 use serde_json::json;
 
 use super::*;
-use crate::model::{Level, Pod, wire};
+use crate::{Level, Pod, wire};
 
 /// Builds a pod of revision `r` whose container `app` has restarted twice.
 fn pod(uid: &str, annotations: impl IntoIterator<Item = Annotation>) -> Pod {

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use lws_api::names::annotation;
 
 use super::{Annotation, UidBinding};
-use crate::model::Meta;
+use crate::Meta;
 
 const DELAYED: &str = "delayed";
 

@@ -3,8 +3,8 @@
 use lws_api::names::{annotation, label};
 
 use super::{Annotation, UidBinding};
-use crate::model::identity::sha256_hex;
-use crate::model::{Meta, Pod};
+use crate::identity::sha256_hex;
+use crate::{Meta, Pod};
 
 /// The worker pods that a group had when all of them first existed. A later difference shows that a
 /// worker was replaced.

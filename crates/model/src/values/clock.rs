@@ -7,6 +7,6 @@ const MAX_SKEW: SignedDuration = SignedDuration::from_mins(5);
 
 /// Returns whether `time`, the stored time of a past event, is further in the future than clock
 /// skew can explain. A delay that counted from that time would be far too long.
-pub(crate) fn is_implausible(time: Timestamp, now: Timestamp) -> bool {
+pub fn is_implausible(time: Timestamp, now: Timestamp) -> bool {
     time.duration_since(now) > MAX_SKEW
 }

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::model::meta::cached_keys::{INTERNED, is_cached_key};
+use crate::meta::cached_keys::{INTERNED, is_cached_key};
 
 /// Labels, annotations or a selector, with frequent keys interned.
 #[derive(Clone, PartialEq, Eq, Default)]

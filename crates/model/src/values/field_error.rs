@@ -99,11 +99,13 @@ impl ErrorList {
         self.errors.iter()
     }
 
-    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = &mut FieldError> {
+    /// Lists the errors, so that the caller can edit them.
+    pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut FieldError> {
         self.errors.iter_mut()
     }
 
-    pub(crate) fn retain(&mut self, is_kept: impl FnMut(&FieldError) -> bool) {
+    /// Removes the errors for which `is_kept` returns false.
+    pub fn retain(&mut self, is_kept: impl FnMut(&FieldError) -> bool) {
         self.errors.retain(is_kept);
     }
 
@@ -117,7 +119,8 @@ impl ErrorList {
         self.errors.push(error);
     }
 
-    pub(crate) fn invalid(
+    /// Adds an error for a field whose `value` is invalid.
+    pub fn invalid(
         &mut self,
         path: impl Into<String>,
         value: impl Serialize,
@@ -126,15 +129,18 @@ impl ErrorList {
         self.push(FieldError::new(path, FieldErrorType::Invalid, detail).with_value(value));
     }
 
-    pub(crate) fn required(&mut self, path: impl Into<String>, detail: impl Into<String>) {
+    /// Adds an error for a field that is missing.
+    pub fn required(&mut self, path: impl Into<String>, detail: impl Into<String>) {
         self.push(FieldError::new(path, FieldErrorType::Required, detail));
     }
 
-    pub(crate) fn forbidden(&mut self, path: impl Into<String>, detail: impl Into<String>) {
+    /// Adds an error for a field that must not be set.
+    pub fn forbidden(&mut self, path: impl Into<String>, detail: impl Into<String>) {
         self.push(FieldError::new(path, FieldErrorType::Forbidden, detail));
     }
 
-    pub(crate) fn unsupported(&mut self, path: impl Into<String>, value: &str, supported: &[&str]) {
+    /// Adds an error for a `value` that is none of the `supported` ones.
+    pub fn unsupported(&mut self, path: impl Into<String>, value: &str, supported: &[&str]) {
         let detail = format!("supported values: \"{}\"", supported.join("\", \""));
         self.push(FieldError::new(path, FieldErrorType::Unsupported, detail).with_value(value));
     }
@@ -148,7 +154,7 @@ impl ErrorList {
 
     /// Like [`Self::check_bounds`], but checks only the fields whose JSON name passes
     /// `is_selected`.
-    pub(crate) fn check_bounds_of(
+    pub fn check_bounds_of(
         &mut self,
         path: &str,
         object: &impl Validate,
@@ -167,7 +173,7 @@ impl ErrorList {
     }
 
     /// Adds an error if a list has more than `max` items.
-    pub(crate) fn limit_items(&mut self, path: &str, length: usize, max: usize) {
+    pub fn limit_items(&mut self, path: &str, length: usize, max: usize) {
         if length > max {
             let unit = if max == 1 { "item" } else { "items" };
             let detail = format!("must have at most {max} {unit}");
@@ -175,18 +181,19 @@ impl ErrorList {
         }
     }
 
-    pub(crate) fn warn(&mut self, warning: String) {
+    /// Adds a warning, which does not deny the request.
+    pub fn warn(&mut self, warning: String) {
         self.warnings.push(warning);
     }
 
     /// Appends the results of another validation of the same object.
-    pub(crate) fn extend(&mut self, other: Self) {
+    pub fn extend(&mut self, other: Self) {
         self.errors.extend(other.errors);
         self.warnings.extend(other.warnings);
     }
 
     /// Appends the results for an object that is nested at the path `prefix`.
-    pub(crate) fn append_nested(&mut self, prefix: &str, nested: Self) {
+    pub fn append_nested(&mut self, prefix: &str, nested: Self) {
         for mut error in nested.errors {
             error.path = format!("{prefix}.{}", error.path);
             self.push(error);
@@ -196,7 +203,7 @@ impl ErrorList {
 
     /// Runs `check` on `new` and keeps the errors that `old` does not have, like validation
     /// ratcheting in Kubernetes. A stored object that violates a rule therefore stays editable.
-    pub(crate) fn ratchet<T>(&mut self, new: T, old: Option<T>, check: impl Fn(T, &mut Self)) {
+    pub fn ratchet<T>(&mut self, new: T, old: Option<T>, check: impl Fn(T, &mut Self)) {
         let (mut current, mut previous) = (Self::default(), Self::default());
         check(new, &mut current);
         if let Some(old) = old {

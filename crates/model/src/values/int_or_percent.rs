@@ -4,21 +4,25 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
 /// A number of groups, either absolute or relative to the replicas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum IntOrPercent {
+pub enum IntOrPercent {
+    /// An absolute number.
     Int(i32),
+    /// A percentage of some total.
     Percent(i32),
 }
 
 /// The rounding of a percentage: down for `maxUnavailable`, up for `maxSurge`.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Round {
+pub enum Round {
+    /// Toward zero, as for `maxUnavailable`.
     Down,
+    /// Away from zero, as for `maxSurge`.
     Up,
 }
 
 impl IntOrPercent {
     /// Parses a stored value. A string must be a percentage, so the result for `"1"` is `None`.
-    pub(crate) fn parse(value: &IntOrString) -> Option<Self> {
+    pub fn parse(value: &IntOrString) -> Option<Self> {
         match value {
             IntOrString::Int(count) => Some(Self::Int(*count)),
             IntOrString::String(value) => value.strip_suffix('%')?.parse().ok().map(Self::Percent),
@@ -26,7 +30,7 @@ impl IntOrPercent {
     }
 
     /// Parses a value at admission, where a string must match `^[0-9]+%$`. Saturates on overflow.
-    pub(crate) fn parse_strict(value: &IntOrString) -> Option<Self> {
+    pub fn parse_strict(value: &IntOrString) -> Option<Self> {
         if let IntOrString::String(value) = value {
             let digits = value.strip_suffix('%')?;
             if digits.is_empty() || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
@@ -37,13 +41,13 @@ impl IntOrPercent {
     }
 
     /// Returns whether the value is 0 for any number of replicas.
-    pub(crate) fn is_zero(self) -> bool {
+    pub fn is_zero(self) -> bool {
         matches!(self, Self::Int(0) | Self::Percent(0))
     }
 
     /// Returns the number of groups that the value means for `replicas`. A negative value gives a
     /// negative result.
-    pub(crate) fn scale(self, replicas: i64, round: Round) -> i64 {
+    pub fn scale(self, replicas: i64, round: Round) -> i64 {
         let bias = match round {
             Round::Down => 0,
             Round::Up => 99,
@@ -57,7 +61,7 @@ impl IntOrPercent {
     }
 
     /// Parses and scales a stored value, clamped to `u32`. Returns `None` if it is malformed.
-    pub(crate) fn resolve(value: &IntOrString, replicas: u32, round: Round) -> Option<u32> {
+    pub fn resolve(value: &IntOrString, replicas: u32, round: Round) -> Option<u32> {
         let count = Self::parse(value)?.scale(replicas.into(), round);
         Some(u32::try_from(count.max(0)).unwrap_or(u32::MAX))
     }

@@ -48,7 +48,7 @@ impl Quantity {
 
     /// Returns the text that Go's `resource.Quantity` writes after reading `value`. Returns `None`
     /// if `value` is not a quantity, is negative, or exceeds 63 bits, at which Go may cap it.
-    pub(crate) fn reencode(value: &Value) -> Option<String> {
+    pub fn reencode(value: &Value) -> Option<String> {
         let quantity = Self::parse(value)?;
         if quantity.nanos()? / NANOS_PER_UNIT > i128::from(i64::MAX) {
             return None;
@@ -69,14 +69,14 @@ impl Quantity {
     }
 
     /// Returns the exact value without suffix, exponent or redundant zeros: `0.05` for `50m`.
-    pub(crate) fn into_decimal(self) -> String {
+    pub fn into_decimal(self) -> String {
         self.decimal
     }
 
     /// Returns a key that is equal for quantities that the API server stores identically.
     ///
     /// The format matters: changing `1Gi` to `1073741824` in a StatefulSet replaces its pods.
-    pub(crate) fn storage_key(&self) -> String {
+    pub fn storage_key(&self) -> String {
         // Kubernetes stores a quantity with the largest suffix that leaves an integer. If there is
         // no such suffix, it stores a plain number: `1.5Ki` becomes `1536`. The key must then not
         // depend on the notation.
@@ -101,14 +101,14 @@ impl Quantity {
     }
 
     /// Adds non-negative quantities. The sum has the format of the first non-zero operand.
-    pub(crate) fn saturating_add(&self, other: &Self) -> Self {
+    pub fn saturating_add(&self, other: &Self) -> Self {
         let [left, right] = [self, other].map(|operand| operand.nanos().unwrap_or(i128::MAX));
         let format = if left == 0 { other.format } else { self.format };
         Self::from_nanos(left.saturating_add(right), format)
     }
 
     /// Multiplies a non-negative quantity.
-    pub(crate) fn saturating_mul(&self, factor: u32) -> Self {
+    pub fn saturating_mul(&self, factor: u32) -> Self {
         let nanos = self.nanos().unwrap_or(i128::MAX);
         Self::from_nanos(nanos.saturating_mul(factor.into()), self.format)
     }

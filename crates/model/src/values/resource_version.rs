@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 
 /// Compares two resourceVersions of one kind as decimal integers of any length. Returns `None`
 /// unless both are positive integers without leading zeros.
-pub(crate) fn compare(a: &str, b: &str) -> Option<Ordering> {
+pub fn compare(a: &str, b: &str) -> Option<Ordering> {
     if !is_version(a) || !is_version(b) {
         return None;
     }
@@ -18,7 +18,7 @@ fn is_version(text: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use crate::model::resource_version::*;
+    use crate::resource_version::*;
 
     #[test]
     fn versions_compare_by_length_then_digits() {

@@ -4,7 +4,7 @@ const MAX_MESSAGE_CHARS: usize = 256;
 
 /// Shortens a message to its last characters, because a log or a Python traceback ends with the
 /// error.
-pub(crate) fn truncate(message: &str) -> &str {
+pub fn truncate(message: &str) -> &str {
     let message = message.trim();
     let start = message.char_indices().nth_back(MAX_MESSAGE_CHARS - 1);
     start

@@ -10,7 +10,7 @@ use lws_api::packed::Packed;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use crate::model::{Meta, is_tool_key};
+use crate::{Meta, is_tool_key};
 
 /// The prefix of the annotations that the Deployment controller changes at every rollout.
 const DEPLOYMENT_PREFIX: &str = "deployment.kubernetes.io/";
@@ -20,9 +20,9 @@ const DEPLOYMENT_PREFIX: &str = "deployment.kubernetes.io/";
 #[serde(from = "PartialMetadata")]
 pub struct Metadata {
     /// All metadata except `managedFields`.
-    pub(in crate::model) object_meta: ObjectMeta,
+    pub(crate) object_meta: ObjectMeta,
     /// The part of `object_meta` that the cache keeps.
-    pub(crate) meta: Meta,
+    pub meta: Meta,
     /// A hash of labels, annotations and owner references, to detect edits by other clients.
     pub(crate) hash: u64,
     /// Whether `managedFields` still records the object's creation by lws as an `Update` operation.
@@ -113,7 +113,7 @@ impl From<PartialMetadata> for Metadata {
             owner_references: wire.owner_references,
             ..ObjectMeta::default()
         };
-        crate::model::migrations::metadata(&mut object_meta);
+        crate::migrations::metadata(&mut object_meta);
         let keys = object_meta
             .labels
             .iter()

@@ -4,7 +4,7 @@ use lws_api::packed::Packed;
 use serde_json::Value;
 
 use super::fields::{is_leader_workload, leader_template, match_labels, template_annotations};
-use crate::model::{CompactMap, Meta, ObjectKey, wire};
+use crate::{CompactMap, Meta, ObjectKey, wire};
 
 /// The cached fields of a Deployment.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -115,10 +115,11 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::testing::{self};
+    use crate::testing::decode;
+    use crate::wire::WireDeployment;
 
-    fn deployment(patch: serde_json::Value) -> Deployment {
-        testing::deployment("x").patch(patch).build()
+    fn deployment(object: serde_json::Value) -> Deployment {
+        decode::<WireDeployment, _>(object)
     }
 
     #[test]

@@ -4,8 +4,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use lws_api::names::{label, role};
 use lws_api::packed::Packed;
 
-use crate::model::wire::RawTemplate;
-use crate::model::{CompactMap, Meta};
+use crate::wire::RawTemplate;
+use crate::{CompactMap, Meta};
 
 /// Returns whether a StatefulSet or Deployment is named and labeled like the one that runs a
 /// LeaderWorkerSet's leaders. The owner is not checked, because an orphan can be adopted.

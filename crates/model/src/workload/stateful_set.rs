@@ -5,7 +5,7 @@ use lws_api::packed::Packed;
 use serde_json::Value;
 
 use super::fields::{leader_template, match_labels, template_annotations};
-use crate::model::{CompactMap, Meta, ObjectKey, wire};
+use crate::{CompactMap, Meta, ObjectKey, wire};
 
 /// The cached fields of a StatefulSet.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,7 +36,7 @@ pub struct StatefulSet {
     /// Whether the StatefulSet has claim templates, and `Delete` in its
     /// `persistentVolumeClaimRetentionPolicy`.
     pub deletes_claims: bool,
-    /// The label and annotation keys by which [deployment tools track](crate::model::is_tool_key)
+    /// The label and annotation keys by which [deployment tools track](crate::is_tool_key)
     /// the StatefulSet.
     pub tool_keys: Box<[Box<str>]>,
     /// The pod template annotations that the controllers read.
@@ -167,11 +167,12 @@ impl From<wire::WireStatefulSet> for StatefulSet {
 mod tests {
     use super::*;
     use crate::testing::decode;
+    use crate::wire::WireStatefulSet;
 
     #[test]
     fn ready_requires_all_replicas_available_at_one_revision() {
         let ready = |replicas: i32, available: i32, current: &str| {
-            decode::<StatefulSet>(serde_json::json!({"spec": {"replicas": replicas},
+            decode::<WireStatefulSet, StatefulSet>(serde_json::json!({"spec": {"replicas": replicas},
                 "status": {"availableReplicas": available, "currentRevision": current, "updateRevision": "b"}}))
             .is_ready()
         };
@@ -183,7 +184,7 @@ mod tests {
     #[test]
     fn partition_defaults_to_zero() {
         assert_eq!(
-            decode::<StatefulSet>(
+            decode::<WireStatefulSet, StatefulSet>(
                 serde_json::json!({"spec": {"updateStrategy": {"type": "OnDelete"}}})
             )
             .partition,

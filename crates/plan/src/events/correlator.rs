@@ -153,7 +153,7 @@ impl EventCorrelator {
 }
 
 /// Shortens a message to [`MAX_NOTE_BYTES`] bytes.
-pub(crate) fn truncate(message: &mut String) {
+pub fn truncate(message: &mut String) {
     const ELLIPSIS: &str = "...";
     if message.len() > MAX_NOTE_BYTES {
         let end = (0..=MAX_NOTE_BYTES - ELLIPSIS.len()).rfind(|end| message.is_char_boundary(*end));

@@ -1,8 +1,7 @@
 //! Rewrites `managedFields`, so that a server-side apply can remove the fields of a creation.
 
+use lws_model::Meta;
 use serde_json::{Value, json};
-
-use crate::model::Meta;
 
 /// Builds the patch that *upgrades* `managedFields`, like client-go's `csaupgrade`: it converts the
 /// `Update` entry of the POST into an `Apply` entry. Otherwise a later apply could not remove the

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use lws_model::{Kind, Target, Uid};
 use serde_json::{Value, json};
 
-use crate::model::{Kind, Target, Uid};
-use crate::plan::{Intent, Precondition, Propagation, Requirement, Subresource};
+use crate::{Intent, Precondition, Propagation, Requirement, Subresource};
 
 /// One request to the API server.
 #[derive(Clone, Debug, PartialEq)]

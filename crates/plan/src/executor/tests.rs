@@ -1,13 +1,20 @@
 //! Requests and outcomes for each kind of step. The expected controller has the UID `lws-uid`.
 
+use lws_model::ObjectKey;
 use serde_json::json;
 
 use super::*;
-use crate::model::ObjectKey;
-use crate::plan::events::{Action, Event, Reference};
-use crate::plan::ownership::ExpectedController;
-use crate::plan::{Precondition, Propagation, Reason};
-use crate::testing::failure;
+use crate::events::{Action, Event, Reference};
+use crate::ownership::ExpectedController;
+use crate::{Precondition, Propagation, Reason};
+
+fn failure(kind: ErrorKind, message: &str) -> Failure {
+    Failure {
+        kind,
+        message: message.to_owned(),
+        retry_after: None,
+    }
+}
 
 fn target(name: &str) -> Target {
     Target::new(Kind::StatefulSet, ObjectKey::new("ns", name))
@@ -354,7 +361,7 @@ fn failed_verify_step_skips_the_rest_of_its_batch_without_a_retry() {
     ] {
         let intent = Intent::Verify {
             target: target("data"),
-            requirement: crate::plan::Requirement::SharedClaim,
+            requirement: crate::Requirement::SharedClaim,
         };
         let verify =
             Step::new(Reason::Removal("pod_unreachable"), intent).on_error(OnError::SkipBatch);

@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
-
-use crate::model::Pod;
-use crate::resources::group_size;
-use crate::resources::requests::devices;
+use lws_model::Pod;
+use lws_resources::group_size;
+use lws_resources::requests::devices;
 
 /// The resource of which every pod requests 1. It measures groups that request no device.
 pub(crate) const PODS: &str = "pods";

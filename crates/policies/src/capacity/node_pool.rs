@@ -9,10 +9,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 use lws_api::names::label;
 use lws_api::template::PodTemplate;
+use lws_cache::{Cache, RoleScope};
+use lws_model::{Lws, Node, Pod};
 
-use crate::cache::{Cache, RoleScope};
-use crate::model::{Lws, Node, Pod};
-use crate::policies::capacity::{Pool, Shortages, competing_peers};
+use crate::capacity::{Pool, Shortages, competing_peers};
 
 /// Whether the nodes that a pod could run on (its [`Pool`]) can take the pods of a lost node. Nodes
 /// that are ready but cordoned are ignored.
@@ -38,7 +38,7 @@ impl Default for PoolState {
 
 impl PoolState {
     /// Returns the time since which groups may leave their lost nodes, or `None` if they may not.
-    pub(crate) fn usable_since(self) -> Option<Timestamp> {
+    pub fn usable_since(self) -> Option<Timestamp> {
         match self {
             Self::Usable(since) => Some(since),
             Self::NoOtherNode | Self::MostlyLost | Self::Full => None,
@@ -56,7 +56,7 @@ pub struct NodePools {
 impl NodePools {
     /// Assesses the nodes for the leaders and for the workers. This visits all nodes and all pods
     /// of the set or role, so call it only if the set has lost a node.
-    pub(crate) fn observe(lws: &Lws, cache: &Cache) -> Self {
+    pub fn observe(lws: &Lws, cache: &Cache) -> Self {
         if lws.spec.failure_policy.is_none() || cache.are_most_nodes_lost() {
             return Self::default();
         }
@@ -94,7 +94,7 @@ impl NodePools {
 
     /// Returns whether other nodes could run `pod`, which depends on whether it is a leader or a
     /// worker.
-    pub(crate) fn of(&self, pod: &Pod) -> PoolState {
+    pub fn of(&self, pod: &Pod) -> PoolState {
         if pod.is_leader() {
             self.leaders
         } else {
@@ -115,7 +115,7 @@ fn lost_pods<'a>(set: &'a Lws, cache: &'a Cache) -> impl Iterator<Item = &'a Pod
 
 /// Returns whether the user has set `nodeLost.afterSeconds`. lws then recreates a group on a lost
 /// node even if no other node has free capacity.
-pub(crate) fn has_explicit_delay(lws: &Lws) -> bool {
+pub fn has_explicit_delay(lws: &Lws) -> bool {
     let policy = lws.spec.failure_policy.as_ref();
     let node_lost = policy.and_then(|it| it.node_lost.as_ref());
     node_lost.is_some_and(|it| it.after_seconds.is_some())

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use lws_api::names::{ds_label, label};
+use lws_cache::Cache;
+use lws_model::recovery::ROLLOUT_TOLERANCE;
+use lws_model::serving::revision_serves;
+use lws_model::{Lws, Pod, Timers};
 
 use super::UnscheduledRole;
-use crate::cache::Cache;
-use crate::model::recovery::ROLLOUT_TOLERANCE;
-use crate::model::serving::revision_serves;
-use crate::model::{Lws, Pod, Timers};
 
 /// A revision that has been available, but is failing while no copy of the model serves.
 ///
@@ -43,7 +43,7 @@ impl FailedRevision {
 /// nothing serves or loads. If that lasts, the new revision counts as failing, so that the old one
 /// gets the capacity back. A revision is old if it has been available.
 // Test: `capacity_goes_back_if_the_fix_is_not_scheduled`.
-pub(crate) fn lacks_released_capacity(lws: &Lws, key: &str, cache: &Cache) -> bool {
+pub fn lacks_released_capacity(lws: &Lws, key: &str, cache: &Cache) -> bool {
     // A reclaim between two new roles recreates a waiting group, which must not restart the wait.
     let is_waiting = lws.meta.ds_key().is_some()
         && lws.status.record.unscheduled_time.is_some()
@@ -78,7 +78,7 @@ pub(crate) fn lacks_released_capacity(lws: &Lws, key: &str, cache: &Cache) -> bo
 }
 
 /// Returns whether no copy of the model serves. An unready group counts as serving if it
-/// [may answer](crate::model::Group::may_answer) requests.
+/// [may answer](lws_model::Group::may_answer) requests.
 pub(super) fn is_down(lws: &Lws, cache: &Cache) -> bool {
     let mut ready = cache.leaders_of(lws.key()).filter(|leader| leader.ready);
     !ready.any(|leader| cache.group(leader).may_answer(lws))
@@ -87,7 +87,7 @@ pub(super) fn is_down(lws: &Lws, cache: &Cache) -> bool {
 
 /// Returns the slice and the revision of each copy of the model that serves, according to the
 /// status of `lws` and of the other children of its DisaggregatedSet.
-pub(crate) fn serving_copies<'a>(lws: &'a Lws, cache: &'a Cache) -> BTreeSet<(&'a str, &'a str)> {
+pub fn serving_copies<'a>(lws: &'a Lws, cache: &'a Cache) -> BTreeSet<(&'a str, &'a str)> {
     let mut copies: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for role in cache.peers_of(lws).filter(|it| it.full_size() > 0) {
         let roles = copies.entry(copy_of(role)).or_default();
@@ -98,7 +98,7 @@ pub(crate) fn serving_copies<'a>(lws: &'a Lws, cache: &'a Cache) -> BTreeSet<(&'
 }
 
 /// Returns the slice and the revision of a DisaggregatedSet's child.
-pub(crate) fn copy_of(child: &Lws) -> (&str, &str) {
+pub fn copy_of(child: &Lws) -> (&str, &str) {
     let label = |key| child.meta.label(key);
     (label(ds_label::SLICE), label(ds_label::REVISION))
 }

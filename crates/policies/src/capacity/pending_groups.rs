@@ -6,19 +6,20 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use lws_api::names::{ds_label, label};
+use lws_cache::Cache;
+use lws_model::{Group, Lws, Pod, Revision, was_applied_after_failure};
+use lws_resources::affinity::colocation_topology;
+use lws_resources::stored_revisions::{by_key, restore};
 
-use super::stored_revisions::{by_key, restore};
-use crate::cache::Cache;
-use crate::model::{Group, Lws, Pod, Revision, was_applied_after_failure};
-use crate::policies::capacity::{
+use crate::capacity::{
     Amounts, CapacityDemand, GroupRequests, Lack, NonServingGroup, Shortage, Shortages, has_served,
     is_stalled, needs_failing_role, unusable_roles,
 };
-use crate::resources::affinity::colocation_topology;
 
 /// A group that lacks nodes or quota.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PendingGroup {
+    /// The pods of the group, and what they lack.
     pub shortage: Shortage,
     /// Whether the group is partially scheduled, and lws [may recreate it](Group::is_reclaimable)
     /// to free its capacity for other groups.
@@ -73,6 +74,7 @@ pub struct DeviceRequests<'a> {
 }
 
 impl<'a> DeviceRequests<'a> {
+    /// Reads each revision of `lws` only when a group needs it, and then once.
     pub fn new(lws: &'a Lws) -> Self {
         Self {
             lws,

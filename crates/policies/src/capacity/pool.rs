@@ -5,11 +5,10 @@ use std::sync::Arc;
 
 use lws_api::names::ds_label;
 use lws_api::template::PodTemplate;
+use lws_cache::Cache;
+use lws_model::{Lws, Node, NodeFilter};
+use lws_resources::requests::{CLAIMED_DEVICES, devices};
 use serde_json::Value;
-
-use crate::cache::Cache;
-use crate::model::{Lws, Node, NodeFilter};
-use crate::resources::requests::{CLAIMED_DEVICES, devices};
 
 /// The nodes on which the pods of a template could run, if the nodes were ready and had free
 /// capacity.

@@ -2,18 +2,18 @@
 //!
 //! A rollout removes such a group regardless of `maxUnavailable` if its revision is outdated. If
 //! not, the capacity controller deletes the group, provided that the set has a [scheduling
-//! deadline](crate::model::state::reclaims::deadline).
+//! deadline](lws_model::state::reclaims::deadline).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::label;
+use lws_cache::Cache;
+use lws_model::{Group, Lws, Pod};
 
 use super::stable::{is_stalled, required_roles};
 use super::{GroupRequests, Lack, Pool, Shortage, UnscheduledRole};
-use crate::cache::Cache;
-use crate::model::{Group, Lws, Pod};
 
 /// Returns whether an unready group cannot serve, as opposed to still loading its model.
 // Test: `only_a_group_that_cannot_start_or_was_never_available_cannot_serve`.
@@ -185,8 +185,8 @@ impl CapacityDemand {
         }
     }
 
-    #[cfg(test)]
-    pub(crate) fn for_pool(pool: Pool) -> Self {
+    /// Returns the demand of a group that lacks nodes of `pool`.
+    pub fn for_pool(pool: Pool) -> Self {
         Self {
             pools: vec![pool],
             ..Self::default()

@@ -1,9 +1,8 @@
 //! Finds the groups that lack nodes or quota, and the reasons.
 
 use jiff::Timestamp;
-
-use crate::cache::Cache;
-use crate::model::{Group, Lws, Placement, Pod, state};
+use lws_cache::Cache;
+use lws_model::{Group, Lws, Placement, Pod, state};
 
 /// A reason why a group lacks capacity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,13 +7,13 @@ use jiff::Timestamp;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{ds_label, label};
 use lws_api::record::RolloutPhase;
+use lws_cache::{Cache, RoleScope};
+use lws_model::numbers::{count, unsigned};
+use lws_model::recovery::ROLLOUT_TOLERANCE;
+use lws_model::{Health, Lws, Pod, Revision, state, was_applied_after_failure, was_rolled_back};
 
 use super::outage::{copy_of, is_down};
 use super::shortage::UnscheduledRole;
-use crate::cache::{Cache, RoleScope};
-use crate::model::numbers::{count, unsigned};
-use crate::model::recovery::ROLLOUT_TOLERANCE;
-use crate::model::{Health, Lws, Pod, Revision, state, was_applied_after_failure, was_rolled_back};
 
 /// Returns whether the rollout of `lws`, or of its DisaggregatedSet, has exceeded
 /// `progressDeadlineSeconds`.

@@ -2,12 +2,12 @@ mod unusable_role;
 
 use std::sync::Arc;
 
+use lws_cache::Cache;
+use lws_fixtures::*;
+use lws_model::{Lws, Pod};
 use serde_json::{Value, json};
 
 use super::*;
-use crate::cache::Cache;
-use crate::model::{Lws, Pod};
-use crate::testing::*;
 
 const GPU: &str = "nvidia.com/gpu";
 
@@ -261,7 +261,7 @@ fn capacity_must_complete_a_group_of_each_demand() {
         let containers = json!([{"name": "c", "resources": {"limits": limits}}]);
         let pod = json!({"spec": {"containers": containers}});
         let template = json!({"leaderTemplate": pod, "workerTemplate": pod});
-        let status = json!({"conditions": crate::testing::parse_conditions("QuotaExceeded=True")});
+        let status = json!({"conditions": lws_fixtures::parse_conditions("QuotaExceeded=True")});
         let spec = json!({"leaderWorkerTemplate": template});
         demo().spec(spec).size(size).status(status).build()
     };

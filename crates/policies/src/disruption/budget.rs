@@ -16,21 +16,21 @@ use jiff::Timestamp;
 use k8s_openapi::api::policy::v1::PodDisruptionBudgetSpec;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::names::{ds_label, label};
+use lws_cache::Cache;
+use lws_model::Timers;
+use lws_model::{Creator, Ds, Kind, Lws, Meta, Pdb, Target};
+use lws_plan::batch::BATCH_SIZE;
+use lws_plan::events::{Action, Event, Reference};
+use lws_plan::ownership::{
+    ExpectedController, Ownership, adopt, check_owner, classify, controller_reference,
+};
+use lws_plan::{Intent, OnAlreadyExists, OnError, Precondition, Reason, Step};
+use lws_resources::string_map;
+use lws_status::conditions::{ConditionDetail, announce};
 
 use self::scope::BudgetScope;
 use self::user_budgets::UserBudgets;
-use crate::cache::Cache;
-use crate::model::Timers;
-use crate::model::{Creator, Ds, Kind, Lws, Meta, Pdb, Target};
-use crate::plan::batch::BATCH_SIZE;
-use crate::plan::events::{Action, Event, Reference};
-use crate::plan::ownership::{
-    ExpectedController, Ownership, adopt, check_owner, classify, controller_reference,
-};
-use crate::plan::{Intent, OnAlreadyExists, OnError, Precondition, Reason, Step};
-use crate::policies::disruption::budget_spec;
-use crate::resources::string_map;
-use crate::status::conditions::{ConditionDetail, announce};
+use crate::disruption::budget_spec;
 
 /// The condition that is true while exactly one PodDisruptionBudget covers each pod.
 pub const DISRUPTION_PROTECTED: &str = "DisruptionProtected";
@@ -67,7 +67,7 @@ enum Coverage<'a> {
 }
 
 /// A write to one of a set's PodDisruptionBudgets.
-pub(crate) enum PdbWrite<'a> {
+pub enum PdbWrite<'a> {
     /// Creates the budget with this name and these labels.
     Create(
         &'a str,
@@ -76,14 +76,17 @@ pub(crate) enum PdbWrite<'a> {
     ),
     /// Checks with the API server that the cached owner is still current. Precedes each adoption.
     CheckOwner,
+    /// Makes the set the owner of this budget.
     Adopt(&'a Pdb),
+    /// Replaces the spec of this budget.
     Update(&'a Pdb, PodDisruptionBudgetSpec),
+    /// Deletes this budget.
     Delete(&'a Pdb),
 }
 
 impl DisruptionBudgets {
     /// Reads the budgets of a LeaderWorkerSet. Returns `None` if it neither has nor needs one.
-    pub(crate) fn for_lws(lws: &Arc<Lws>, cache: &Cache) -> Option<Self> {
+    pub fn for_lws(lws: &Arc<Lws>, cache: &Cache) -> Option<Self> {
         let controller = lws.meta.controller_ref.as_ref();
         let is_child = controller.is_some_and(|owner| owner.kind == Kind::DisaggregatedSet.name());
         let mut scopes = BTreeMap::new();
@@ -98,7 +101,7 @@ impl DisruptionBudgets {
     }
 
     /// Reads the budgets of a DisaggregatedSet. Returns `None` if it neither has nor needs one.
-    pub(crate) fn for_ds(ds: &Ds, cache: &Cache) -> Option<Self> {
+    pub fn for_ds(ds: &Ds, cache: &Cache) -> Option<Self> {
         let name = &*ds.key().name;
         let mut roles = BTreeMap::new();
         for lws in cache.children_of(ds.key()) {
@@ -200,7 +203,7 @@ impl DisruptionBudgets {
 
     /// Returns the budgets to create, adopt, update or delete. `replicas` returns the desired
     /// number of groups of a role in all slices, or `None` if that is unknown.
-    pub(crate) fn writes(
+    pub fn writes(
         &self,
         replicas: impl Fn(&str) -> Option<u32>,
         timers: &Timers,
@@ -260,7 +263,8 @@ impl DisruptionBudgets {
         })
     }
 
-    pub(crate) fn step(&self, write: PdbWrite<'_>) -> Step {
+    /// Turns one of the [`writes`](Self::writes) into a step.
+    pub fn step(&self, write: PdbWrite<'_>) -> Step {
         let kind = Kind::PodDisruptionBudget;
         let (pdb, step) = match write {
             PdbWrite::CheckOwner => return check_owner(self.owner_kind, &self.owner),
@@ -414,7 +418,7 @@ fn name_conflict(name: &str) -> String {
 
 /// Updates the `DisruptionProtected` condition. Returns a warning event if the condition has
 /// changed, and `disruptionPolicy` does not apply in full.
-pub(crate) fn update_condition(
+pub fn update_condition(
     budgets: Option<&DisruptionBudgets>,
     conditions: &mut Vec<Condition>,
     now: Timestamp,

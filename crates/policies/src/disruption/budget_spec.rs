@@ -7,10 +7,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelectorRequirement;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use lws_api::leaderworkerset::DisruptionPolicy;
 use lws_api::names::label;
+use lws_model::{IntOrPercent, Kind, Meta, Pod, Round};
+use lws_resources::{StringMap, int32, match_labels, owned_metadata, to_json};
 use serde_json::{Value, json};
-
-use crate::model::{IntOrPercent, Kind, Meta, Pod, Round};
-use crate::resources::{StringMap, int32, match_labels, owned_metadata, to_json};
 
 /// Returns how many of `replicas` groups must stay available, or `None` for a malformed policy.
 pub fn min_available(policy: &DisruptionPolicy, replicas: u32) -> Option<u32> {

@@ -13,21 +13,21 @@ use k8s_openapi::api::core::v1::NodeSpec;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Preconditions;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{EXHAUSTED_FINALIZER, ds_label};
+use lws_cache::{Cache, leader_name};
+use lws_model::Timers;
+use lws_model::identity::parse_ordinal;
+use lws_model::{
+    DRAIN_TAINTS, Group, GroupView, Health, Kind, Lws, MemberLabels, Meta, ObjectKey, Pod, Uid,
+    state,
+};
+use lws_plan::events::{Action, Event, Reference};
+use lws_plan::ownership::has_foreign_workload;
 use serde_json::{Value, json};
 
 use self::budgets::{Budgets, Counting};
 use super::groups::{self, SliceLoss};
 use super::stranded;
 use super::surge_evictions::{SurgeEvictionStage, SurgeEvictions};
-use crate::cache::{Cache, leader_name};
-use crate::model::Timers;
-use crate::model::identity::parse_ordinal;
-use crate::model::{
-    DRAIN_TAINTS, Group, GroupView, Health, Kind, Lws, MemberLabels, Meta, ObjectKey, Pod, Uid,
-    state,
-};
-use crate::plan::events::{Action, Event, Reference};
-use crate::plan::ownership::has_foreign_workload;
 
 /// If a pod is younger than this, its eviction may be a retry that was meant for the previous pod
 /// with the same name. `kubectl drain` retries every 5 s.

@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use lws_api::names::ds_label;
+use lws_cache::{Cache, RoleScope};
+use lws_model::Timers;
+use lws_model::numbers::{count, unsigned};
+use lws_model::serving::scarcest_role;
+use lws_model::{Group, Lws, Phase, Pod, recovery, state};
 
-use crate::cache::{Cache, RoleScope};
-use crate::model::Timers;
-use crate::model::numbers::{count, unsigned};
-use crate::model::serving::scarcest_role;
-use crate::model::{Group, Lws, Phase, Pod, recovery, state};
-use crate::policies::disruption::budget_spec;
+use crate::disruption::budget_spec;
 
 /// A `disruptionPolicy`, resolved for the groups of one LeaderWorkerSet or role.
 struct Limit {
@@ -50,7 +50,7 @@ impl Limit {
 
 /// Returns whether a group is serving, and its `disruptionPolicy` can ever allow an eviction.
 // Test: `group_is_deleted_without_a_policy_or_if_its_budget_can_never_open`.
-pub(crate) fn is_evictable(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
+pub fn is_evictable(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
     lws.spec.disruption_policy.is_some()
         && cache.is_serving(lws, leader)
         && max_unavailable(lws, cache) > 0

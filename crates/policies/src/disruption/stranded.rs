@@ -9,14 +9,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use lws_api::names::ds_label;
+use lws_cache::Cache;
+use lws_model::Timers;
+use lws_model::numbers::count;
+use lws_model::{Lws, Pod};
+use lws_resources::affinity::ties_groups;
 
 use super::groups::{ServingState, is_drained, max_unavailable};
-use crate::cache::Cache;
-use crate::model::Timers;
-use crate::model::numbers::count;
-use crate::model::{Lws, Pod};
-use crate::policies::capacity::{Lack, Shortages};
-use crate::resources::affinity::ties_groups;
+use crate::capacity::{Lack, Shortages};
 
 /// The slices that one PodDisruptionBudget covers. Empty unless a drain may need to evict a slice
 /// as a whole.

@@ -23,6 +23,7 @@ mod observe;
 mod pairing;
 mod progress;
 mod queue;
+mod release;
 
 use std::collections::BTreeMap;
 use std::ops::Deref;
@@ -30,17 +31,18 @@ use std::sync::Arc;
 
 use jiff::{SignedDuration, Timestamp};
 use lws_api::leaderworkerset::GroupIdentity;
+use lws_model::Timers;
+use lws_model::identity::parse_ordinal;
+use lws_model::recovery::ROLLOUT_TOLERANCE;
+use lws_model::state::replacements::{Cause, Replacement, State};
+use lws_model::{Group, Placement, Pod, clock, state};
 
-pub(crate) use self::observe::eviction_surge_of;
-pub(crate) use self::pairing::{RolloutFacts, RolloutRestriction};
-pub(crate) use self::progress::Replacements;
+pub use self::observe::eviction_surge_of;
+pub use self::pairing::{RolloutFacts, RolloutRestriction};
+pub use self::progress::Replacements;
 pub use self::queue::Queue;
 use self::queue::after;
-use crate::model::Timers;
-use crate::model::identity::parse_ordinal;
-use crate::model::recovery::ROLLOUT_TOLERANCE;
-use crate::model::state::replacements::{Cause, Replacement, State};
-use crate::model::{Group, Placement, Pod, clock, state};
+pub use self::release::release;
 
 /// The minimum time for which the eviction-request annotation stays valid after
 /// `waitForReplacementSeconds` has passed. Clients retry within 10 s, so the next retry is allowed
@@ -57,15 +59,15 @@ pub struct SurgeEvictions {
     name: Arc<str>,
     identity: GroupIdentity,
     /// `waitForReplacementSeconds`, or zero without that field.
-    pub(crate) wait: SignedDuration,
+    pub wait: SignedDuration,
     /// Whether the set's DisaggregatedSet is rolling out its slice, or waits to begin.
-    pub(crate) is_parent_rolling: bool,
+    pub is_parent_rolling: bool,
     /// The last time at which a group of the set or its slice was scheduled, unless its revision is
     /// failing. `None` unless an eviction was requested.
     last_rollout_step: Option<Timestamp>,
     /// Whether the policy allows an eviction only once a surge group is available. False unless an
     /// eviction was requested.
-    pub(crate) depends_on_surge_group: bool,
+    pub depends_on_surge_group: bool,
     /// Whether nodes are short even without a surge group: one of the `spec.replicas` groups of
     /// this set, or of a competing role, is not scheduled. False unless an eviction was requested.
     pub lacks_nodes: bool,
@@ -77,27 +79,28 @@ pub struct SurgeEvictions {
     pub(crate) failing_since: Option<Timestamp>,
     /// Whether the set has surge groups of the old revision, because the new revision is failing,
     /// is stalled, or has a role that cannot serve.
-    pub(crate) is_beside_failed_rollout: bool,
+    pub is_beside_failed_rollout: bool,
     /// Whether the set or role has only one replica in all slices together. False unless an
     /// eviction was requested.
-    pub(crate) has_one_group: bool,
+    pub has_one_group: bool,
     /// Whether a ResourceQuota rejects a pod of the set.
     pub(crate) exceeds_quota: bool,
     /// `spec.replicas`.
-    pub(crate) desired: u32,
+    pub desired: u32,
     /// The number of replicas that lws has added to the leaders' StatefulSet or Deployment, to
     /// replace groups before their eviction.
-    pub(crate) eviction_surge: u32,
+    pub eviction_surge: u32,
     /// The entries of the annotation `replacements`, by the name of the replaced group's leader.
     pub(crate) stored: BTreeMap<String, Replacement>,
     /// All groups, sorted by name. Omits the indexes that a scale-down is removing.
-    pub(crate) groups: Vec<EvictionGroup>,
+    pub groups: Vec<EvictionGroup>,
 }
 
 /// The facts about one group that decide whether an eviction waits for a replacement (surge) group.
 /// Surge groups are observed too.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct EvictionGroup {
+pub struct EvictionGroup {
+    /// The pods of the group.
     pub group: Group,
     /// The group index with `groupIdentity: Ordinal`, or `None` with `Hash`.
     pub index: Option<u32>,
@@ -112,6 +115,7 @@ pub(crate) struct EvictionGroup {
     /// If the group has just become unready, the time until which it is still protected from
     /// eviction.
     pub newly_unready_until: Option<Timestamp>,
+    /// How far the group is scheduled.
     pub placement: Placement,
     /// Whether the group [is loading](Group::is_loading), if it is not ready.
     pub is_loading: bool,
@@ -123,7 +127,7 @@ pub(crate) struct EvictionGroup {
     /// group can stand in for it. Such a group gets no surge group, which could take its nodes.
     pub has_own_service: bool,
     /// The time from which a stuck pod, or a pod on a lost node, [blocks the
-    /// replacement](crate::cache::Cache::blocks_replacement_at) of this Ordinal group. `None` for a
+    /// replacement](lws_cache::Cache::blocks_replacement_at) of this Ordinal group. `None` for a
     /// surge group.
     pub cannot_return_at: Option<Timestamp>,
 }
@@ -148,6 +152,7 @@ impl EvictionGroup {
         self.placement == Placement::Unschedulable
     }
 
+    /// Returns whether the group has been ready for `minReadySeconds`.
     pub fn is_available(&self, timers: &Timers) -> bool {
         timers.has_passed(self.available_at)
     }
@@ -173,7 +178,7 @@ pub(crate) enum SurgeEvictionStage {
 
 impl SurgeEvictions {
     /// Returns the group whose leader has this name.
-    pub(crate) fn group(&self, name: &str) -> Option<&EvictionGroup> {
+    pub fn group(&self, name: &str) -> Option<&EvictionGroup> {
         let position = self.groups.binary_search_by(|it| it.name().cmp(name));
         self.groups.get(position.ok()?)
     }
@@ -188,7 +193,7 @@ impl SurgeEvictions {
     }
 
     /// Returns the index of the Ordinal group whose leader has this name.
-    pub(crate) fn index_of(&self, name: &str) -> Option<u32> {
+    pub fn index_of(&self, name: &str) -> Option<u32> {
         let (set, index) = parse_ordinal(name)?;
         let is_own = self.identity == GroupIdentity::Ordinal && *set == *self.name;
         is_own.then_some(index)
@@ -200,7 +205,7 @@ impl SurgeEvictions {
     }
 
     /// Returns whether the leader of `group` has a valid eviction-request annotation.
-    pub(crate) fn is_marked(&self, group: &EvictionGroup, timers: &Timers) -> bool {
+    pub fn is_marked(&self, group: &EvictionGroup, timers: &Timers) -> bool {
         !self.wait.is_zero()
             && !group.has_own_service
             && timers.is_before(self.mark_expiry(group))
@@ -227,7 +232,7 @@ impl SurgeEvictions {
 
     /// Returns the groups whose leader has a valid eviction-request annotation. Includes
     /// terminating groups.
-    pub(crate) fn marked(&self, timers: &Timers) -> impl Iterator<Item = &EvictionGroup> {
+    pub fn marked(&self, timers: &Timers) -> impl Iterator<Item = &EvictionGroup> {
         self.groups
             .iter()
             .filter(move |it| self.is_marked(it, timers))
@@ -235,20 +240,20 @@ impl SurgeEvictions {
 
     /// Returns whether a stuck or lost pod keeps an Ordinal group from being recreated, so that the
     /// group gets a surge group.
-    pub(crate) fn cannot_return(&self, group: &EvictionGroup, timers: &Timers) -> bool {
+    pub fn cannot_return(&self, group: &EvictionGroup, timers: &Timers) -> bool {
         !self.wait.is_zero() && !group.has_own_service && timers.has_passed(group.cannot_return_at)
     }
 
     /// Returns whether the set has a surge group for an eviction, or would get one if no rollout
     /// were in progress.
-    pub(crate) fn needs_surge_group(&self, timers: &Timers) -> bool {
+    pub fn needs_surge_group(&self, timers: &Timers) -> bool {
         self.eviction_surge > 0
             || self.groups.iter().any(|it| self.cannot_return(it, timers))
             || self.marked(timers).any(|it| !it.has_drain_ended)
     }
 
     /// Returns the available groups, including surge groups.
-    pub(crate) fn available(&self, timers: &Timers) -> impl Iterator<Item = &EvictionGroup> {
+    pub fn available(&self, timers: &Timers) -> impl Iterator<Item = &EvictionGroup> {
         self.groups.iter().filter(move |it| it.is_available(timers))
     }
 
@@ -315,7 +320,7 @@ impl SurgeEvictions {
     /// Returns a message if the eviction of `leader` must still be refused after
     /// `waitForReplacementSeconds`. That happens if pending groups of another role would take the
     /// evicted group's nodes.
-    pub(crate) fn reason_to_stay(&self, leader: &Pod) -> Option<String> {
+    pub fn reason_to_stay(&self, leader: &Pod) -> Option<String> {
         let (group, role) = (&leader.key().name, self.overcommitted_role.as_ref()?);
         Some(format!(
             "pending groups of role {role} would take the nodes of group {group}; add nodes, or \
@@ -338,7 +343,7 @@ impl SurgeEvictions {
     // Tests: `rollout_waits_only_for_a_replacement_that_is_under_way`,
     // `bad_rollout_begins_after_the_surge_eviction`,
     // `fix_replaces_a_surge_group_that_cannot_start`.
-    pub(crate) fn delays_rollout(&self, is_stalled: bool, timers: &Timers) -> bool {
+    pub fn delays_rollout(&self, is_stalled: bool, timers: &Timers) -> bool {
         if self.eviction_surge == 0
             || timers.has_passed(self.given_up_at())
             || (is_stalled && !self.is_beside_failed_rollout)
@@ -376,4 +381,4 @@ impl SurgeEvictions {
 }
 
 #[cfg(test)]
-pub(crate) mod tests;
+mod tests;

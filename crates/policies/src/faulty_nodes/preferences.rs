@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use jiff::Timestamp;
+use lws_cache::Cache;
+use lws_model::Timers;
+use lws_model::state::{self, Annotated};
+use lws_model::{Lws, Node};
 use serde_json::{Value, json};
 
 use super::ranking::NodeRanking;
-use crate::cache::Cache;
-use crate::model::Timers;
-use crate::model::state::{self, Annotated};
-use crate::model::{Lws, Node};
 
 /// The weight of the affinity term that excludes all avoided nodes. Kubernetes accepts no higher
 /// weight.
@@ -63,7 +63,7 @@ impl AvoidedNodes {
 
     /// Returns the terms to append to the preferred node affinity of `pod`, whose existing terms
     /// are `own`.
-    pub(crate) fn terms(&self, pod: &impl Annotated, own: &[Value]) -> Vec<Value> {
+    pub fn terms(&self, pod: &impl Annotated, own: &[Value]) -> Vec<Value> {
         let terms = against(pod, &self.ranking, emphasis(own));
         // Do not add the terms twice. A pod can be admitted again, for example when it is restored
         // from a backup.

@@ -6,13 +6,12 @@ use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 use lws_api::capacity::{MAX_AVOIDED_NODES, NodeFailure};
-
-use crate::model::state::failure_log::FailureLog;
-use crate::model::{FailureClass, KUEUE_TIMEOUT, Timers};
+use lws_model::state::failure_log::FailureLog;
+use lws_model::{FailureClass, KUEUE_TIMEOUT, Timers};
 
 /// The nodes that the new pods of a set avoid, sorted by failure score, worst first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct NodeRanking<'a>(Vec<(&'a str, FailureScore)>);
+pub struct NodeRanking<'a>(Vec<(&'a str, FailureScore)>);
 
 /// The failures that count against a node. Scores are compared field by field, in this order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -144,7 +143,7 @@ pub(super) fn scores<'a>(
 }
 
 /// Returns whether `period` has passed since a failure.
-pub(crate) fn has_expired(failure: &NodeFailure, period: Duration, timers: &Timers) -> bool {
+pub fn has_expired(failure: &NodeFailure, period: Duration, timers: &Timers) -> bool {
     let period = SignedDuration::try_from(period).unwrap_or(SignedDuration::MAX);
     let time = failure.time.as_ref();
     time.is_some_and(|time| timers.has_expired(time.0, period))

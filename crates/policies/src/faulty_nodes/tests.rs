@@ -1,14 +1,14 @@
 //! The failures have the notation of [`failure_log`].
 
 use lws_api::capacity::MAX_AVOIDED_NODES;
+use lws_cache::Cache;
+use lws_fixtures::{CacheExt, NOW, at, demo, failure_log, node, parse_conditions};
+use lws_model::KUEUE_TIMEOUT;
+use lws_model::Timers;
+use lws_model::state::failure_log::FailureLog;
 use serde_json::json;
 
 use super::*;
-use crate::cache::Cache;
-use crate::model::KUEUE_TIMEOUT;
-use crate::model::Timers;
-use crate::model::state::failure_log::FailureLog;
-use crate::testing::{CacheExt, NOW, at, demo, failure_log, node, parse_conditions};
 
 /// Builds a log in which a node is avoided after one failure.
 fn log(failures: &str) -> FailureLog {

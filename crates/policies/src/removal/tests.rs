@@ -1,6 +1,7 @@
+use lws_fixtures::{default_lws, deletes_only_if_unchanged, leader, leader_sts, worker};
+use lws_model::FailureKind;
+
 use super::*;
-use crate::model::FailureKind;
-use crate::testing::{default_lws, deletes_only_if_unchanged, leader, leader_sts, worker};
 
 /// Describes a step as the kind that it checks, or as the options of its deletion.
 fn describe(step: &Step) -> String {

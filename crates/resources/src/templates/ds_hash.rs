@@ -7,14 +7,14 @@
 use lws_api::disaggregatedset::Role;
 use lws_api::extensions::EXTENSIONS;
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
+use lws_model::json::{CONTAINER_LISTS, list_at_mut};
+use lws_model::state::compute_domain::is_disabled;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
 use super::normalize::default_of;
 use super::schema_defaults::SchemaDefaults;
 use super::{normalize, without_nulls};
-use crate::model::json::{CONTAINER_LISTS, list_at_mut};
-use crate::model::state::compute_domain::is_disabled;
 
 /// The fields of a role's spec that are updated in place, without a rollout. The [`EXTENSIONS`] are
 /// updated in place too.
@@ -24,7 +24,7 @@ const IN_PLACE_TEMPLATE_FIELDS: [&str; 2] = ["maxGroupRestarts", "restartBackoff
 
 /// Returns the content hash of the roles: the first 8 hex digits of the SHA-256 of their [canonical
 /// form](canonical_spec).
-pub(crate) fn hash(roles: &[Role]) -> String {
+pub fn hash(roles: &[Role]) -> String {
     short_sha256(&serialize(roles))
 }
 
@@ -36,7 +36,7 @@ pub(super) fn short_sha256(text: &str) -> String {
 
 /// Returns whether two lists of roles produce the same pods. Their hashes can still differ, for
 /// example if only one of them spells out `hostNetwork: false`.
-pub(crate) fn are_equivalent(roles: &[Role], others: &[Role]) -> bool {
+pub fn are_equivalent(roles: &[Role], others: &[Role]) -> bool {
     comparable(roles) == comparable(others)
 }
 
@@ -83,13 +83,13 @@ fn role(role: &Role) -> Value {
 /// Defaults are dropped so that a new field with a default changes no existing hash, and so that a
 /// manifest hashes the same before and after the API server defaults it. Quantities become
 /// decimals, so `cpu: 500m` and `cpu: "0.5"` are the same revision.
-pub(crate) fn canonical_spec(spec: &LeaderWorkerSetSpec) -> Value {
+pub fn canonical_spec(spec: &LeaderWorkerSetSpec) -> Value {
     // Serialization cannot fail, because all map keys are strings.
     canonical_json(serde_json::to_value(spec).unwrap_or_default())
 }
 
 /// Like [`canonical_spec`], reduces a serialized spec to the fields whose change starts a rollout.
-pub(crate) fn canonical_json(spec: Value) -> Value {
+pub fn canonical_json(spec: Value) -> Value {
     let mut spec = without_nulls(&spec);
     drop_generated_fields(&mut spec);
     remove(&mut spec, &IN_PLACE_FIELDS);
@@ -190,7 +190,7 @@ fn drop_empty(object: &mut Value, fields: &[&str]) {
 }
 
 /// Iterates over the pod templates of a spec.
-pub(crate) fn templates(spec: &mut Value) -> impl Iterator<Item = &mut Value> {
+pub fn templates(spec: &mut Value) -> impl Iterator<Item = &mut Value> {
     let group = spec
         .get_mut("leaderWorkerTemplate")
         .and_then(Value::as_object_mut);
@@ -233,7 +233,7 @@ mod tests {
             ds_annotation::AUTO_COMPUTE_DOMAIN,
         ] {
             for (value, expected) in [("disabled", true), ("enabled", false)] {
-                let roles = nginx(crate::testing::annotated(key, value), json!({}));
+                let roles = nginx(lws_fixtures::annotated(key, value), json!({}));
                 assert_eq!(are_equivalent(&roles, &plain), expected, "{key}: {value}");
             }
         }

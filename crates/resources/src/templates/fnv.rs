@@ -12,7 +12,7 @@ pub(crate) fn fnv_1(bytes: &[u8]) -> u32 {
 }
 
 /// Computes FNV-1a, which names the Workloads of gang scheduling.
-pub(crate) fn fnv_1a(bytes: &[u8]) -> u32 {
+pub fn fnv_1a(bytes: &[u8]) -> u32 {
     bytes.iter().fold(OFFSET_BASIS, |hash, byte| {
         (hash ^ u32::from(*byte)).wrapping_mul(PRIME)
     })

@@ -6,9 +6,8 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+use lws_model::Quantity;
 use serde_json::Value;
-
-use crate::model::Quantity;
 
 /// A field of a Go struct.
 struct GoField {
@@ -35,7 +34,7 @@ static STRUCTS: LazyLock<BTreeMap<&str, Vec<GoField>>> = LazyLock::new(|| {
 });
 
 /// Returns the Go type of the field `name` of a struct.
-pub(crate) fn field_type(parent: &str, name: &str) -> Option<&'static str> {
+pub fn field_type(parent: &str, name: &str) -> Option<&'static str> {
     let field = STRUCTS.get(parent)?.iter().find(|it| it.name == name)?;
     Some(field.go_type)
 }

@@ -4,12 +4,11 @@
 //! all of these alike, so they must not start a rollout. Empty and zero values are kept where they
 //! differ from an absent field, as with `emptyDir: {}` and `runAsUser: 0`.
 
+use lws_model::Quantity;
 use serde_json::{Map, Value};
 
-use crate::model::Quantity;
-
 /// Returns a copy without null fields, which Kubernetes treats as absent.
-pub(crate) fn without_nulls(value: &Value) -> Value {
+pub fn without_nulls(value: &Value) -> Value {
     match value {
         Value::Object(fields) => fields
             .iter()
@@ -222,8 +221,9 @@ fn normalize_in(value: &Value, parent: &str, position: TemplatePosition) -> Valu
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use serde_json::json;
+
+    use super::*;
 
     fn worker(template: Value) -> Value {
         normalize(&json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": template}}}))

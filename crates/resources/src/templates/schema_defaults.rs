@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+use lws_model::Quantity;
 use serde_json::{Map, Value};
-
-use crate::model::Quantity;
 
 /// The JSON pointer to a role's spec in the DisaggregatedSet CRD.
 const ROLE_SPEC: &str = "/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/roles/items/properties/spec";

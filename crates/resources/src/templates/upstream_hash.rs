@@ -6,13 +6,13 @@
 
 use lws_api::disaggregatedset::Role;
 use lws_api::extensions::EXTENSIONS;
+use lws_model::Ds;
+use lws_model::json::str_at;
 use serde_json::{Value, json};
 
 use super::ds_hash::{remove, short_sha256};
 use super::schema_defaults::SchemaDefaults;
 use super::{go_json, without_nulls};
-use crate::model::Ds;
-use crate::model::json::str_at;
 
 /// Returns upstream's `v2` revision hash of the roles of `ds`: the first 8 hex digits of the
 /// SHA-256 of Go's JSON encoding.
@@ -78,9 +78,9 @@ fn drop_inactive_placement(spec: &mut Value) {
 mod tests {
     use lws_api::disaggregatedset::DisaggregatedSet;
     use lws_api::names::{annotation, ds_annotation};
+    use lws_fixtures::{annotated, disaggregated_set};
 
     use super::*;
-    use crate::testing::{annotated, disaggregated_set};
 
     /// Builds a set with the roles `prefill` and `decode`, and merge patches for the set and for
     /// `decode`.

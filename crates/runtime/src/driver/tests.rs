@@ -1,12 +1,10 @@
 use jiff::Timestamp;
-use serde_json::json;
+use lws_fixtures::{CacheExt, demo, disaggregated_set, secs};
+use lws_model::Lws;
+use lws_plan::outcome::{ErrorKind, Expectation, Failure, Written};
 
 use super::*;
-use crate::controllers::disaggregatedset::tests::fixture::nginx;
-use crate::model::Lws;
-use crate::plan::outcome::{ErrorKind, Expectation, Failure, Written};
-use crate::runtime::{NextAction, Reconcile};
-use crate::testing::{CacheExt, demo, secs};
+use crate::{NextAction, Reconcile};
 
 const LWS: Controller = Controller::LeaderWorkerSet;
 
@@ -172,7 +170,10 @@ fn last_apply_is_kept_until_it_is_unknown_or_the_object_is_replaced() {
 /// The runtime remembers which ignored LeaderWorkerSets an event has reported, to report them once.
 #[test]
 fn reported_ignored_children_are_remembered_until_the_disaggregated_set_is_deleted() {
-    let (ds, controller) = (nginx(json!({}), json!({})), Controller::DisaggregatedSet);
+    let (ds, controller) = (
+        disaggregated_set("pd").build(),
+        Controller::DisaggregatedSet,
+    );
     let mut runtime = standby();
     runtime.cache_mut().put(ds.clone());
     let mut completed = plan(&runtime, controller, ds.key()).finish(Timestamp::UNIX_EPOCH);

@@ -1,8 +1,9 @@
 //! The replica under test is `me`. A fraction such as `0.0` is the random number for jitter.
 
+use lws_fixtures::secs;
+
 use super::ElectionAction::{Acquire, Lost, Read, Renew, Wait};
 use super::*;
-use crate::testing::secs;
 
 const fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)

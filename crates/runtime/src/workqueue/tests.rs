@@ -1,10 +1,10 @@
 //! Tests of the work queue. The last argument of `done` and `delay` is the random number for
 //! jitter.
 
+use lws_plan::outcome::Failure;
 use proptest::prelude::*;
 
 use super::*;
-use crate::plan::outcome::Failure;
 
 const HIGH_CONCURRENCY: usize = 9;
 

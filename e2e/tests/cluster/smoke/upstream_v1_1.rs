@@ -7,9 +7,9 @@ use std::time::Duration;
 use anyhow::Result;
 use kube::api::{Api, DeleteParams, DynamicObject, ListParams, Patch, PatchParams};
 use lws_api::names::annotation;
-use lws_core::model::identity::sha256_hex;
 use lws_e2e::fixtures::documents::read;
 use lws_e2e::{Kind, Object, TestContext, on_own_cluster, wait_for};
+use lws_model::identity::sha256_hex;
 use lws_testenv::Component;
 use serde_json::{Value, json};
 

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use lws_core::runtime::{Controller, Dequeued, Runtime};
+use lws_runtime::{Controller, Dequeued, Runtime};
 use procfs_core::FromRead;
 use procfs_core::process::Status;
 

@@ -6,9 +6,9 @@ use k8s_openapi::api::apps::v1::ControllerRevision;
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::ds_annotation;
-use lws_core::controllers::disaggregatedset::children::DsChildren;
-use lws_core::controllers::disaggregatedset::revision::{self, history};
-use lws_core::model::Ds;
+use lws_disaggregatedset::children::DsChildren;
+use lws_disaggregatedset::revision::{self, history};
+use lws_model::Ds;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 

@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
+use lws_admission::pod;
+use lws_admission::set::{self, disaggregatedset, lws};
+use lws_admission::workload::template_edit::ObjectUpdate;
 use lws_api::names::{annotation, label};
-use lws_core::admission::pod;
-use lws_core::admission::set::{self, disaggregatedset, lws};
-use lws_core::admission::workload::template_edit::ObjectUpdate;
-use lws_core::model::{self, ErrorList};
-use lws_core::plan::executor::Request;
-use lws_core::plan::outcome::{ErrorKind, Failure};
-use lws_core::plan::{Propagation, Subresource};
+use lws_model::ErrorList;
+use lws_plan::executor::Request;
+use lws_plan::outcome::{ErrorKind, Failure};
+use lws_plan::{Propagation, Subresource};
 use serde_json::{Value, json};
 
 use crate::apiserver;
@@ -138,8 +138,8 @@ fn merge_overrides(
     by: &str,
 ) -> Result<(), Failure> {
     let kind = match kind {
-        Kind::LeaderWorkerSet => model::Kind::LeaderWorkerSet,
-        Kind::DisaggregatedSet => model::Kind::DisaggregatedSet,
+        Kind::LeaderWorkerSet => lws_model::Kind::LeaderWorkerSet,
+        Kind::DisaggregatedSet => lws_model::Kind::DisaggregatedSet,
         _ => return Ok(()),
     };
     let had_policy = old.is_some_and(|it| it["spec"].to_string().contains("whenDeleted"));

@@ -46,9 +46,9 @@ pub enum Kind {
     ComputeDomain,
 }
 
-impl From<lws_core::model::Kind> for Kind {
-    fn from(kind: lws_core::model::Kind) -> Self {
-        use lws_core::model::Kind as Core;
+impl From<lws_model::Kind> for Kind {
+    fn from(kind: lws_model::Kind) -> Self {
+        use lws_model::Kind as Core;
         match kind {
             Core::LeaderWorkerSet => Self::LeaderWorkerSet,
             Core::StatefulSet => Self::StatefulSet,
@@ -117,8 +117,8 @@ impl Key {
     }
 }
 
-impl From<&lws_core::model::Target> for Key {
-    fn from(target: &lws_core::model::Target) -> Self {
+impl From<&lws_model::Target> for Key {
+    fn from(target: &lws_model::Target) -> Self {
         Self {
             kind: target.kind.into(),
             namespace: target.key.namespace.clone(),

@@ -1,6 +1,6 @@
 //! The built-in validation rules that tests can trigger.
 
-use lws_core::plan::outcome::{ErrorKind, Failure};
+use lws_plan::outcome::{ErrorKind, Failure};
 use serde_json::Value;
 
 use super::{Kind, fail, finalizers, gang, is_terminating, str_at};

@@ -1,7 +1,7 @@
 //! The simulator's side of a conformance test, which sends the same random requests (a trace) to
 //! the simulator and to a real cluster.
 
-use lws_core::plan::outcome::{ErrorKind, Failure};
+use lws_plan::outcome::{ErrorKind, Failure};
 use serde_json::Value;
 
 use super::trace::{UNKNOWN_UID, UNKNOWN_VERSION};

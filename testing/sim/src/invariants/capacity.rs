@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use lws_api::names::{annotation as annotations, ds_label};
-use lws_core::plan::Reason;
+use lws_plan::Reason;
 use serde_json::Value;
 
 use super::objects::{group_of, group_size, is_by_manager, is_serving, lws_of};

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use lws_api::names::{
     EXHAUSTED_FINALIZER, annotation as annotations, env as variables, label as labels,
 };
-use lws_core::plan::Reason;
+use lws_plan::Reason;
 use serde_json::Value;
 
 use super::convergence::USER_PARTITION;
@@ -40,7 +40,7 @@ pub struct WriteContext {
     /// The version of the API server at that time.
     pub store_version: u64,
     /// The snapshot, if a DisaggregatedSet was reconciled.
-    pub ds_snapshot: Option<Arc<lws_core::controllers::disaggregatedset::DsSnapshot>>,
+    pub ds_snapshot: Option<Arc<lws_disaggregatedset::DsSnapshot>>,
 }
 
 /// Records a write in the history and checks it.

@@ -4,11 +4,11 @@ mod hash;
 
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{annotation, label};
-use lws_core::controllers::group::GroupSnapshot;
-use lws_core::controllers::leaderworkerset::LwsSnapshot;
-use lws_core::controllers::leaderworkerset::limits::RolloutLimits;
-use lws_core::model::{Phase, Pod, state};
-use lws_core::plan::{Intent, Reason, Step};
+use lws_group::GroupSnapshot;
+use lws_leaderworkerset::LwsSnapshot;
+use lws_leaderworkerset::limits::RolloutLimits;
+use lws_model::{Phase, Pod, state};
+use lws_plan::{Intent, Reason, Step};
 use serde_json::Value;
 
 use super::objects::{controller_uid, eviction_surge};

@@ -4,7 +4,7 @@
 //! controllers.
 
 use lws_api::names::{ds_label, label as labels};
-use lws_core::plan::Reason;
+use lws_plan::Reason;
 use serde_json::Value;
 
 use super::objects::{group_of, group_size, is_serving, lws_of, starts_deletion};

@@ -8,7 +8,7 @@
 
 use jiff::SignedDuration;
 use lws_api::names::{ds_label, label as labels};
-use lws_core::plan::Reason;
+use lws_plan::Reason;
 use serde_json::Value;
 
 use super::objects::{group_of, group_size, is_serving, lws_of, starts_deletion};

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, VecDeque};
 
 use jiff::Timestamp;
 use lws_api::names::{annotation, label as labels};
-use lws_core::model::state::replacements;
-use lws_core::plan::Reason;
+use lws_model::state::replacements;
+use lws_plan::Reason;
 use serde_json::Value;
 
 use super::objects::{is_by_manager, lws_of, starts_deletion};

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use lws_api::names::{ds_label, label as labels};
-use lws_core::plan::Reason;
+use lws_plan::Reason;
 use serde_json::Value;
 
 use super::capacity::allows_reclaims;

@@ -1,6 +1,6 @@
 //! The rules that the status of both LeaderWorkerSets and DisaggregatedSets follows.
 
-use lws_core::status::message::{MAX_SENTENCES, sentences};
+use lws_status::message::{MAX_SENTENCES, sentences};
 use serde_json::Value;
 
 use super::objects::elements;

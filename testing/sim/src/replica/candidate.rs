@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use lws_core::plan::outcome::{ErrorKind, Failure};
-use lws_core::runtime::leader_election::{
+use lws_plan::outcome::{ErrorKind, Failure};
+use lws_runtime::leader_election::{
     ElectionAction, Elector, Fence, LeaseWriteFailure, Record, Timings,
 };
 use serde_json::{Value, json};

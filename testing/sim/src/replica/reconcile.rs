@@ -9,14 +9,13 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use lws_api::names::label;
-use lws_core::cache::Cache;
-use lws_core::controllers::leaderworkerset::{CreateFailure, incomplete_owners};
-use lws_core::controllers::{disaggregatedset, group, leaderworkerset};
-use lws_core::model::ObjectKey;
-use lws_core::plan::Step;
-use lws_core::plan::events::Event;
-use lws_core::plan::executor::{Executor, Request};
-use lws_core::runtime::{Reconcile, Snapshot};
+use lws_cache::Cache;
+use lws_leaderworkerset::{CreateFailure, incomplete_owners};
+use lws_model::ObjectKey;
+use lws_plan::Step;
+use lws_plan::events::Event;
+use lws_plan::executor::{Executor, Request};
+use lws_runtime::{Reconcile, Snapshot};
 
 use super::Controller;
 use crate::apiserver::Response;
@@ -91,7 +90,7 @@ impl RunningReconcile {
     }
 
     /// Returns the snapshot, if this reconciles a DisaggregatedSet.
-    pub fn ds_snapshot(&self) -> Option<&Arc<disaggregatedset::DsSnapshot>> {
+    pub fn ds_snapshot(&self) -> Option<&Arc<lws_disaggregatedset::DsSnapshot>> {
         match &self.snapshot {
             Snapshot::DisaggregatedSet(snapshot) => Some(snapshot),
             _ => None,
@@ -151,14 +150,14 @@ impl RunningReconcile {
 /// Planned steps and their snapshot, for checking invariants.
 pub enum Decision<'a> {
     /// A plan for a LeaderWorkerSet.
-    Lws(&'a leaderworkerset::LwsSnapshot, &'a [Step], Timestamp),
+    Lws(&'a lws_leaderworkerset::LwsSnapshot, &'a [Step], Timestamp),
     /// The status writes of a LeaderWorkerSet.
-    LwsStatus(&'a leaderworkerset::LwsSnapshot, &'a [Step]),
+    LwsStatus(&'a lws_leaderworkerset::LwsSnapshot, &'a [Step]),
     /// A plan for a group.
-    Group(&'a group::GroupSnapshot, &'a [Step]),
+    Group(&'a lws_group::GroupSnapshot, &'a [Step]),
     /// A plan or the status writes of a DisaggregatedSet, with the events of the plan.
     Ds(
-        &'a disaggregatedset::DsSnapshot,
+        &'a lws_disaggregatedset::DsSnapshot,
         &'a [Step],
         &'a [Event],
         Timestamp,

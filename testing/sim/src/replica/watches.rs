@@ -11,8 +11,8 @@ use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::label;
 use lws_api::rolescaler::DisaggregatedSetRoleScaler;
-use lws_core::cache::{Cache, Change, Triggers};
-use lws_core::model::{ComputeDomain, Meta, VolcanoGroup, VolumeClaim, wire};
+use lws_cache::{Cache, Change, Triggers};
+use lws_model::{ComputeDomain, Meta, VolcanoGroup, VolumeClaim, wire};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -34,9 +34,9 @@ pub(super) fn is_selected(kind: Kind, object: &Value) -> bool {
     }
 }
 
-/// Converts a kind to that of `lws-core`, or returns `None` if no reconcile writes to it.
-pub(super) fn writable_kind(kind: Kind) -> Option<lws_core::model::Kind> {
-    use lws_core::model::Kind as Core;
+/// Converts a kind to that of `lws-model`, or returns `None` if no reconcile writes to it.
+pub(super) fn writable_kind(kind: Kind) -> Option<lws_model::Kind> {
+    use lws_model::Kind as Core;
     match kind {
         Kind::LeaderWorkerSet => Some(Core::LeaderWorkerSet),
         Kind::StatefulSet => Some(Core::StatefulSet),

@@ -5,9 +5,9 @@
 use std::collections::BTreeSet;
 
 use lws_api::names::{ds_annotation, ds_label};
-use lws_core::controllers::disaggregatedset::children::DsChildren;
-use lws_core::controllers::disaggregatedset::revision::TargetRevision;
-use lws_core::model::Ds;
+use lws_disaggregatedset::children::DsChildren;
+use lws_disaggregatedset::revision::TargetRevision;
+use lws_model::Ds;
 use serde::Deserialize;
 
 use super::generators;

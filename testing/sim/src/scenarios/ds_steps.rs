@@ -5,7 +5,7 @@
 //!
 //! See the [notation](super#notation) for the fixtures, their arguments and the script actions.
 
-use lws_core::controllers::disaggregatedset::planner;
+use lws_disaggregatedset::planner;
 
 use super::ds::{first_child, steps};
 use super::prelude::*;

@@ -2,7 +2,7 @@
 //!
 //! See the [notation](super#notation) for the fixtures, their arguments and the script actions.
 
-use lws_core::plan::Reason;
+use lws_plan::Reason;
 
 use super::prelude::*;
 

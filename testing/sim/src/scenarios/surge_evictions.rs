@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use lws_api::names::ds_label;
-use lws_core::model::state::replacements::{self, Cause};
+use lws_model::state::replacements::{self, Cause};
 
 use super::experiment::{Experiment, Incident, Outcome, WAIT};
 use super::prelude::*;

@@ -5,10 +5,8 @@
 //! a time, highest index first, with all controllers converging in between. In a cluster several
 //! groups can become ready together. That skips steps but does not lower availability.
 
-use lws_core::controllers::leaderworkerset::limits::RolloutLimits;
-use lws_core::controllers::leaderworkerset::ordinal::rollout::{
-    self, GroupState, GroupStates, RolloutStep, StsState,
-};
+use lws_leaderworkerset::limits::RolloutLimits;
+use lws_leaderworkerset::ordinal::rollout::{self, GroupState, GroupStates, RolloutStep, StsState};
 use serde_json::json;
 
 /// Returns the limits of an LWS with these values in its spec.

@@ -4,7 +4,7 @@
 
 use std::iter::zip;
 
-use lws_core::controllers::disaggregatedset::planner::{
+use lws_disaggregatedset::planner::{
     ReplicaCounts, ReplicaStep, RolloutDecision, SliceRollout, decide,
 };
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use lws_core::model::ObjectKey;
+use lws_model::ObjectKey;
 use serde_json::Value;
 
 use super::{Action, World, wall_time};

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
+use lws_admission::pod::labeled_lws;
 use lws_api::names::label as names;
 use lws_api::names::{ds_label, label::NAME};
-use lws_core::admission::pod::labeled_lws;
-use lws_core::policies::faulty_nodes::AvoidedNodes;
+use lws_policies::faulty_nodes::AvoidedNodes;
 use serde_json::{Value, json};
 
 use super::nodes::OutageKind;

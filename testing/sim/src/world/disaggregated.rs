@@ -60,8 +60,7 @@ impl World {
             self.history.writes += 1;
         }
         // A manager whose clock is ahead takes a terminating leader for stuck too early.
-        if self.history.clock_jumped && context.reason == Some(lws_core::plan::Reason::LeaderStuck)
-        {
+        if self.history.clock_jumped && context.reason == Some(lws_plan::Reason::LeaderStuck) {
             let leader = crate::invariants::objects::controller_uid(&commit.object);
             self.ds_history.displaced.extend(leader.map(str::to_owned));
         }

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use k8s_openapi::api::core::v1::NodeSpec;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Preconditions};
-use lws_core::model::{Meta, ObjectKey};
-use lws_core::policies::disruption::eviction::{
+use lws_model::{Meta, ObjectKey};
+use lws_policies::disruption::eviction::{
     EvictionDecision, EvictionRequest, decide, is_draining, is_new,
 };
 use serde::Deserialize;

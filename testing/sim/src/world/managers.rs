@@ -5,10 +5,10 @@
 
 use std::time::Duration;
 
-use lws_core::plan::executor::Request;
-use lws_core::plan::outcome::{ErrorKind, Failure};
-use lws_core::plan::{Intent, Reason};
-use lws_core::runtime::COOLDOWN;
+use lws_plan::executor::Request;
+use lws_plan::outcome::{ErrorKind, Failure};
+use lws_plan::{Intent, Reason};
+use lws_runtime::COOLDOWN;
 use serde_json::json;
 
 use super::quota::ACCOUNT_NOT_FOUND;

@@ -1,11 +1,11 @@
 //! The denial of pods by a ResourceQuota, a policy or the pod webhook, and the retries after it.
 
+use lws_admission::pod::led_lws;
 use lws_api::names::annotation::CREATE_RETRY;
 use lws_api::names::label::NAME;
-use lws_core::admission::pod::led_lws;
-use lws_core::cache::Triggers;
-use lws_core::controllers::leaderworkerset::LeaderDenial;
-use lws_core::model::ObjectKey;
+use lws_cache::Triggers;
+use lws_leaderworkerset::LeaderDenial;
+use lws_model::ObjectKey;
 use serde_json::Value;
 
 use super::World;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use lws_core::model::{Capabilities, SchedulerProvider, ServedKinds};
+use lws_model::{Capabilities, SchedulerProvider, ServedKinds};
 use strum::VariantArray;
 
 use super::{Actor, Faults};

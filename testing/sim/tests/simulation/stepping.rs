@@ -2,11 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use lws_core::controllers::disaggregatedset::planner::{
-    Outage, ReplicaCounts, RoleState, SliceRollout,
-};
-use lws_core::model::Kind;
+use lws_disaggregatedset::planner::{Outage, ReplicaCounts, RoleState, SliceRollout};
 use lws_forecast::{Cluster, PredictedOutcome, Subject, forecast};
+use lws_model::Kind;
 use lws_sim::stepping::ordinal::{self, InitialState, Step, limits};
 use lws_sim::stepping::slice;
 use serde_json::{Value, json};

@@ -1,11 +1,11 @@
 //! The claim through which a pod joins a ComputeDomain.
 
 use lws_api::names::{COMPUTE_DOMAIN_CLAIM, GPU_RESOURCE, annotation, label};
+use lws_fixtures::with_domains;
+use lws_model::DomainSupport::{self, Disabled, Served, Unserved};
 use serde_json::{Value, json};
 
 use super::{Pod, PodRequest, mutate};
-use crate::model::DomainSupport::{self, Disabled, Served, Unserved};
-use crate::testing::with_domains;
 
 fn admit(pod: &Value, support: DomainSupport, random: u128) -> Value {
     let request = PodRequest {

@@ -1,9 +1,9 @@
 //! Denial messages. Pods are built from their name and group size; see [`Pod`].
 
+use lws_model::SchedulerProvider;
 use serde_json::json;
 
 use super::Pod;
-use crate::model::SchedulerProvider;
 
 fn with_tpus(pod: Pod) -> Pod {
     pod.containers(json!([{"name": "c", "resources": {"limits": {"google.com/tpu": "4"}}}]))

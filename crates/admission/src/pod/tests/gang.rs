@@ -1,10 +1,10 @@
-//! PodGroup references at each [level](crate::model::Level), with `scheduling.k8s.io` and with
+//! PodGroup references at each [level](lws_model::Level), with `scheduling.k8s.io` and with
 //! Volcano. Pods are built from their name and group size; see [`Pod`].
 
+use lws_model::SchedulerProvider::{Kubernetes, Volcano};
 use serde_json::Value;
 
 use super::Pod;
-use crate::model::SchedulerProvider::{Kubernetes, Volcano};
 
 const GATE: &str = "leaderworkerset.sigs.k8s.io/group-replacement";
 /// A Workload name: `<LeaderWorkerSet>-<hash of its UID>`. In the tests, `x7k2p` is the random

@@ -1,13 +1,13 @@
-//! Group and subgroup [indexes and keys](crate::model::identity). Pods are built from their name
+//! Group and subgroup [indexes and keys](lws_model::identity). Pods are built from their name
 //! and group size; see [`Pod`].
 
 use lws_api::names::annotation::POD_DELETION_COST;
+use lws_model::Capabilities;
+use lws_model::identity::{group_key, subgroup_key};
 use serde_json::json;
 
 use super::{Pod, mutate};
-use crate::admission::pod::{Denial, PodRequest};
-use crate::model::Capabilities;
-use crate::model::identity::{group_key, subgroup_key};
+use crate::pod::{Denial, PodRequest};
 
 #[test]
 fn leader_restored_from_a_backup_keeps_its_group_key() {
@@ -245,7 +245,7 @@ fn disruption_policy_adds_the_readiness_gate_once_to_a_leader_with_workers() {
                 pod: &pod,
                 namespace: "default",
                 random: 1,
-                needs_readiness_gate: crate::admission::pod::led_lws(&pod, "default").is_some(),
+                needs_readiness_gate: crate::pod::led_lws(&pod, "default").is_some(),
                 avoided_nodes: &Default::default(),
             };
             if let Some(patch) = mutate(&request, &Capabilities::default()).unwrap() {

@@ -3,12 +3,12 @@
 
 use std::sync::Arc;
 
+use lws_fixtures::node;
+use lws_model::{Capabilities, Node};
+use lws_policies::faulty_nodes::AvoidedNodes;
 use serde_json::{Value, json};
 
 use super::{Pod, PodRequest, mutate};
-use crate::model::{Capabilities, Node};
-use crate::policies::faulty_nodes::AvoidedNodes;
-use crate::testing::node;
 
 const PREFERRED: &str = "preferredDuringSchedulingIgnoredDuringExecution";
 

@@ -1,9 +1,9 @@
 //! Affinity terms. Pods are built from their name and group size; see [`Pod`].
 
+use lws_model::identity::{group_key, subgroup_key};
 use serde_json::{Value, json};
 
 use super::{Admitted, Pod};
-use crate::model::identity::{group_key, subgroup_key};
 
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
 

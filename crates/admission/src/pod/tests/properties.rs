@@ -1,11 +1,11 @@
 //! Property tests with arbitrary JSON.
 
+use lws_model::{Capabilities, SchedulerProvider};
 use proptest::collection::{btree_map, vec};
 use proptest::prelude::*;
 use serde_json::{Map, Value, json};
 
 use super::{PREFIX, PodRequest, mutate};
-use crate::model::{Capabilities, SchedulerProvider};
 
 fn any_json() -> impl Strategy<Value = Value> {
     let leaf = prop_oneof![

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::{Admitted, Pod};
-use crate::admission::pod::Denial;
+use crate::pod::Denial;
 
 const VARIABLES: [&str; 5] = [
     "TPU_WORKER_HOSTNAMES",

@@ -1,9 +1,9 @@
+use lws_fixtures::{annotated, controlled_by, manifest, merged, with_domains};
+use lws_model::DomainSupport::{Disabled, Served, Unserved};
 use serde_json::json;
 
 use super::*;
-use crate::admission::set::{disaggregatedset, lws};
-use crate::model::DomainSupport::{Disabled, Served, Unserved};
-use crate::testing::{annotated, controlled_by, manifest, merged, with_domains};
+use crate::set::{disaggregatedset, lws};
 
 const WORKER: &str = "spec.leaderWorkerTemplate.workerTemplate.";
 

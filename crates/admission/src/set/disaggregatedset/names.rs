@@ -4,14 +4,12 @@
 use std::collections::BTreeSet;
 
 use lws_api::leaderworkerset::GroupIdentity;
+use lws_model::ErrorList;
+use lws_resources::role_scaler;
 
 use super::role::{RoleView, static_replicas};
-use crate::admission::formats::is_dns1035_label;
-use crate::admission::set::lws::{
-    DNS_LABEL, MAX_LABEL_LENGTH, REVISION_SUFFIX_LENGTH, hash_suffix_length,
-};
-use crate::model::ErrorList;
-use crate::resources::role_scaler;
+use crate::formats::is_dns1035_label;
+use crate::set::lws::{DNS_LABEL, MAX_LABEL_LENGTH, REVISION_SUFFIX_LENGTH, hash_suffix_length};
 
 const MAX_NAME_LENGTH: usize = 253;
 /// The number of dashes in the LeaderWorkerSet name

@@ -2,15 +2,13 @@
 
 use lws_api::disaggregatedset::{DisaggregatedSetSpec, PlacementType, Role};
 use lws_api::names::annotation::{EXCLUSIVE_TOPOLOGY, SUBGROUP_EXCLUSIVE_TOPOLOGY};
+use lws_model::ErrorList;
+use lws_model::numbers::unsigned;
+use lws_policies::disruption::budget_spec::min_available;
+use lws_resources::affinity::{has_own_affinity, has_subgroup_affinity};
 
 use super::role::RoleView;
-use crate::admission::set::lws::{
-    GROUP_PLACEMENT_PATH, SUBGROUP_PLACEMENT_PATH, check_topology_key,
-};
-use crate::model::ErrorList;
-use crate::model::numbers::unsigned;
-use crate::policies::disruption::budget_spec::min_available;
-use crate::resources::affinity::{has_own_affinity, has_subgroup_affinity};
+use crate::set::lws::{GROUP_PLACEMENT_PATH, SUBGROUP_PLACEMENT_PATH, check_topology_key};
 
 const TOPOLOGY_PATH: &str = "spec.placementPolicy.topology";
 
@@ -78,7 +76,7 @@ fn allows_evicting_only_part_of_slice(view: &RoleView<'_>, slices: i32) -> bool 
 
 /// Returns whether the subgroups of a role could be scheduled outside the topology domain of their
 /// slice. That happens with `spec.scheduling`, if subgroups are placed exclusively and groups are
-/// not. [`leader_topology`](crate::resources::affinity::leader_topology) explains why.
+/// not. [`leader_topology`](lws_resources::affinity::leader_topology) explains why.
 fn can_leave_slice(role: &Role) -> bool {
     let Some(spec) = role.spec.as_ref().filter(|spec| spec.scheduling.is_some()) else {
         return false;

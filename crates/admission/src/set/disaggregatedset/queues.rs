@@ -2,12 +2,12 @@
 //! well as in its roles.
 
 use lws_api::disaggregatedset::{DisaggregatedSetSpec, MAX_ROLES, Role};
+use lws_model::{Capabilities, ErrorList, SchedulerProvider};
 use serde_json::Value;
 
-use crate::admission::object::{SubmittedMetadata, decode_stored};
-use crate::admission::set::lws::{KUEUE_PARENT, KUEUE_QUEUE};
-use crate::admission::set::volcano::{self, AnnotatedGroup};
-use crate::model::{Capabilities, ErrorList, SchedulerProvider};
+use crate::object::{SubmittedMetadata, decode_stored};
+use crate::set::lws::{KUEUE_PARENT, KUEUE_QUEUE};
+use crate::set::volcano::{self, AnnotatedGroup};
 
 /// The labels that Kueue reads from the object that it manages.
 const KUEUE_LABELS: [&str; 2] = [KUEUE_QUEUE, "kueue.x-k8s.io/priority-class"];
@@ -83,12 +83,12 @@ fn roles(ds: &Value) -> impl Iterator<Item = Role> {
 
 #[cfg(test)]
 mod tests {
+    use lws_fixtures::{manifest, merged};
+    use lws_model::Kind;
     use serde_json::json;
 
     use super::*;
-    use crate::admission::set::disaggregatedset::validate;
-    use crate::model::Kind;
-    use crate::testing::{manifest, merged};
+    use crate::set::disaggregatedset::validate;
 
     #[test]
     fn warns_of_a_kueue_label_that_nothing_reads() {

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use lws_api::disaggregatedset::{DisaggregatedSetSpec, Role};
 use lws_api::leaderworkerset::LeaderWorkerTemplate;
+use lws_model::ErrorList;
+use lws_model::rename::{RoleContent, has_scaler, previous_names};
 
 use super::role::{RoleView, static_replicas};
-use crate::model::ErrorList;
-use crate::model::rename::{RoleContent, has_scaler, previous_names};
 
 pub(super) fn check(
     spec: &DisaggregatedSetSpec,

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use lws_api::disaggregatedset::{Role, ScalingMode, SubRole};
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::template::PodTemplate;
+use lws_model::json::raw;
+use lws_resources::templates::normalize;
 use serde_json::{Value, json};
 
-use crate::admission::set::lws::TEMPLATE_PATH;
-use crate::model::json::raw;
-use crate::revision::normalize;
+use crate::set::lws::TEMPLATE_PATH;
 
 /// A role that has a spec.
 #[derive(Debug)]

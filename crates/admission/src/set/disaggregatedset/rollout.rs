@@ -2,13 +2,13 @@
 
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use lws_api::disaggregatedset::DisaggregatedSetSpec;
+use lws_model::{ErrorList, IntOrPercent};
 
 use super::role::{RoleView, static_replicas};
-use crate::admission::set::lws::rollout::{
+use crate::set::lws::rollout::{
     BOTH_ZERO, CONFIGURATION_PATH, blocks_rollout, check_limit, check_timing,
     warn_of_short_progress_deadline,
 };
-use crate::model::{ErrorList, IntOrPercent};
 
 /// Validates `maxSurge` and `maxUnavailable` of a role and of the sub-roles that override them.
 pub(super) fn check(view: &RoleView<'_>, is_changed: bool, errors: &mut ErrorList) {

@@ -1,10 +1,10 @@
 //! Validates a role that has sub-roles.
 
 use lws_api::leaderworkerset::MAX_REPLICAS;
+use lws_model::ErrorList;
 
 use super::role::{RoleView, static_replicas};
-use crate::admission::set::lws::MAX_PODS;
-use crate::model::ErrorList;
+use crate::set::lws::MAX_PODS;
 
 pub(super) fn check(view: &RoleView<'_>, errors: &mut ErrorList) {
     if view.role.has_sub_roles() && view.role.scaling.is_some() {

@@ -9,12 +9,12 @@ mod scaling;
 mod updates;
 mod warnings;
 
+use lws_fixtures::{manifest, merged, native};
+use lws_model::{ErrorList, Kind};
 use serde_json::{Value, json};
 
 use super::validate;
-use crate::admission::fixture::summaries;
-use crate::model::{ErrorList, Kind};
-use crate::testing::{manifest, merged, native};
+use crate::fixture::summaries;
 
 /// Builds a DisaggregatedSet with the role `decode` and applies the merge patches `patch` to the
 /// object and `role` to the role.

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use lws_api::names::{annotation, ds_label};
+use lws_model::ErrorList;
+use lws_model::json::raw;
 use serde_json::Value;
 
 use super::role::RoleView;
-use crate::model::ErrorList;
-use crate::model::json::raw;
 
 /// Warns if a DisaggregatedSet gains an annotation that works only on a LeaderWorkerSet or a role.
 pub(super) fn check_annotations(new: &Value, old: Option<&Value>, errors: &mut ErrorList) {

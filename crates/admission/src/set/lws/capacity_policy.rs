@@ -1,7 +1,8 @@
 //! Validates `spec.capacityPolicy`.
 
+use lws_model::ErrorList;
+
 use super::view::LwsView;
-use crate::model::ErrorList;
 
 const PATH: &str = "spec.capacityPolicy";
 

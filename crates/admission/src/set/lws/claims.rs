@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use lws_api::template::ClaimTemplate;
+use lws_model::json::{list_at, raw, str_at};
+use lws_model::{ErrorList, FieldError, StatefulSet};
+use lws_resources::claims::normalized;
 use serde_json::{Value, json};
 
 use super::metadata::check_labels;
 use super::view::LwsView;
-use crate::model::json::{list_at, raw, str_at};
-use crate::model::{ErrorList, FieldError, StatefulSet};
-use crate::resources::claims::normalized;
 
 const TEMPLATES_PATH: &str = "spec.leaderWorkerTemplate.volumeClaimTemplates";
 const IMMUTABLE: &str = "the number, order, names, accessModes, storageClassName, volumeMode and \

@@ -8,11 +8,10 @@ use lws_api::leaderworkerset::{
     LeaderWorkerSetSpec, LeaderWorkerTemplate, NetworkConfig, RestartBackoff, RestartPolicy,
     RollingUpdateConfiguration, RolloutStrategy, RolloutStrategyType,
 };
+use lws_model::json::list_at_mut;
+use lws_resources::non_default_fields;
 use serde::Serialize;
 use serde_json::{Value, json};
-
-use crate::model::json::list_at_mut;
-use crate::resources::non_default_fields;
 
 /// Applies the defaults to a LeaderWorkerSet in place. Values of the wrong type are left unchanged.
 ///

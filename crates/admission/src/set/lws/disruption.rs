@@ -1,12 +1,12 @@
 //! Validates the disruption policy.
 
 use lws_api::template::PodTemplate;
+use lws_model::ErrorList;
+use lws_policies::disruption::budget_spec::min_available;
 use serde_json::Value;
 
 use super::rollout::check_limit;
 use super::view::LwsView;
-use crate::model::ErrorList;
-use crate::policies::disruption::budget_spec::min_available;
 
 const PATH: &str = "spec.disruptionPolicy";
 
@@ -83,12 +83,12 @@ fn tells_when_it_is_ready(pod: &PodTemplate) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use lws_fixtures::merged;
     use serde_json::json;
 
     use super::*;
-    use crate::admission::object::SubmittedMetadata;
-    use crate::admission::set::lws::{KUEUE_PARENT, KUEUE_QUEUE};
-    use crate::testing::merged;
+    use crate::object::SubmittedMetadata;
+    use crate::set::lws::{KUEUE_PARENT, KUEUE_QUEUE};
 
     /// Checks a set of 4 groups with `policy`, changed by a merge patch.
     fn checked(policy: &Value, patch: Value) -> ErrorList {

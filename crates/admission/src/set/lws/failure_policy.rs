@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use lws_api::failure::{FailureAction, FailureRule};
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::template::{ContainerRef, PodTemplate};
+use lws_model::ErrorList;
 use serde_json::Value;
 
 use super::view::{LwsView, TEMPLATE_PATH};
-use crate::admission::formats::{is_dns1123_label, is_qualified_name};
-use crate::model::ErrorList;
+use crate::formats::{is_dns1123_label, is_qualified_name};
 
 const PATH: &str = "spec.failurePolicy";
 

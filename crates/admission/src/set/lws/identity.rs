@@ -2,25 +2,25 @@
 
 use lws_api::leaderworkerset::{GroupReplacementPolicy, LeaderWorkerSetSpec};
 use lws_api::messages;
+use lws_model::ErrorList;
+use lws_model::json::raw;
 
 use super::view::LwsView;
-use crate::model::ErrorList;
-use crate::model::json::raw;
 
 pub(super) const IDENTITY_PATH: &str = "spec.groupIdentity";
 const TERMINATION_PATH: &str = "spec.podTerminationPolicy";
 
 /// The maximum length of a hostname or label value.
-pub(in crate::admission) const MAX_LABEL_LENGTH: usize = 63;
+pub(crate) const MAX_LABEL_LENGTH: usize = 63;
 /// The length of the dash and the hash in the `controller-revision-hash` label of a StatefulSet's
 /// pods.
-pub(in crate::admission) const REVISION_SUFFIX_LENGTH: usize = 11;
+pub(crate) const REVISION_SUFFIX_LENGTH: usize = 11;
 /// The length of the dash and the 8 characters of the group key in the hostname of a Hash leader.
 const KEY_SUFFIX_LENGTH: usize = 9;
 
 /// Returns how many characters the generated hostnames and labels append to the name of a
 /// LeaderWorkerSet with `groupIdentity: Hash`.
-pub(in crate::admission) fn hash_suffix_length(size: i32) -> usize {
+pub(crate) fn hash_suffix_length(size: i32) -> usize {
     match size {
         1 => KEY_SUFFIX_LENGTH,
         _ => KEY_SUFFIX_LENGTH + REVISION_SUFFIX_LENGTH,

@@ -1,8 +1,9 @@
 //! Warns of settings that do not work under Kueue. See `docs/tasks/kueue.md`.
 
+use lws_model::{ErrorList, IntOrPercent, Round};
+
 use super::identity::IDENTITY_PATH;
 use super::view::LwsView;
-use crate::model::{ErrorList, IntOrPercent, Round};
 
 pub(super) fn check_identity(lws: &LwsView<'_>, errors: &mut ErrorList) {
     if lws.uses_kueue() && lws.is_hash() {
@@ -33,10 +34,10 @@ pub(super) fn check_surge(lws: &LwsView<'_>, errors: &mut ErrorList) {
 
 #[cfg(test)]
 mod tests {
+    use lws_model::Capabilities;
     use serde_json::json;
 
-    use crate::admission::set::lws::{KUEUE_QUEUE, default, validate};
-    use crate::model::Capabilities;
+    use crate::set::lws::{KUEUE_QUEUE, default, validate};
 
     #[test]
     fn warns_of_hash_and_of_a_stalling_surge_only_under_kueue() {

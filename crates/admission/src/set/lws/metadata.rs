@@ -2,16 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use lws_model::ErrorList;
 use serde_json::Value;
 
 use super::identity::{MAX_LABEL_LENGTH, REVISION_SUFFIX_LENGTH};
 use super::rollout::max_surge;
 use super::view::LwsView;
-use crate::admission::formats::{
-    is_dns1035_label, is_dns1123_subdomain, is_label_value, is_qualified_name,
-};
-use crate::admission::object::{SubmittedMetadata, decode};
-use crate::model::ErrorList;
+use crate::formats::{is_dns1035_label, is_dns1123_subdomain, is_label_value, is_qualified_name};
+use crate::object::{SubmittedMetadata, decode};
 
 const NAME_PATH: &str = "metadata.name";
 /// The number of characters by which a StatefulSet's revision hash is sometimes shorter than its
@@ -20,7 +18,7 @@ const SHORT_HASH_MARGIN: usize = 2;
 /// The Kubernetes limit for the total size of annotation keys and values.
 const MAX_ANNOTATION_BYTES: usize = 256 * 1024;
 
-pub(in crate::admission) const DNS_LABEL: &str = "must be a DNS-1035 label: at most 63 lower-case \
+pub(crate) const DNS_LABEL: &str = "must be a DNS-1035 label: at most 63 lower-case \
     letters, digits and dashes, starting with a letter and ending with a letter or digit";
 
 /// Validates the metadata of a LeaderWorkerSet. Its name is also the name of a Service, so the
@@ -73,11 +71,7 @@ fn check_common(metadata: &SubmittedMetadata, errors: &mut ErrorList) {
     }
 }
 
-pub(in crate::admission) fn check_labels(
-    path: &str,
-    labels: &BTreeMap<String, String>,
-    errors: &mut ErrorList,
-) {
+pub(crate) fn check_labels(path: &str, labels: &BTreeMap<String, String>, errors: &mut ErrorList) {
     for (key, value) in labels {
         if !is_qualified_name(key) {
             errors.invalid(path, key, "key must be a qualified name");
@@ -90,7 +84,7 @@ pub(in crate::admission) fn check_labels(
     }
 }
 
-pub(in crate::admission) fn check_annotations(
+pub(crate) fn check_annotations(
     path: &str,
     annotations: &BTreeMap<String, String>,
     errors: &mut ErrorList,

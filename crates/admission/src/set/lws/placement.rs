@@ -3,15 +3,15 @@
 
 use lws_api::names::annotation::{EXCLUSIVE_TOPOLOGY, SUBGROUP_EXCLUSIVE_TOPOLOGY};
 use lws_api::placement::GroupPlacementType;
+use lws_model::ErrorList;
+use lws_model::state::Annotated as _;
 use serde_json::Value;
 
 use super::view::{LwsView, annotation_path};
-use crate::admission::formats::is_qualified_name;
-use crate::model::ErrorList;
-use crate::model::state::Annotated as _;
+use crate::formats::is_qualified_name;
 
-pub(in crate::admission) const GROUP_PLACEMENT_PATH: &str = "spec.placementPolicy";
-pub(in crate::admission) const SUBGROUP_PLACEMENT_PATH: &str = "spec.placementPolicy.subGroup";
+pub(crate) const GROUP_PLACEMENT_PATH: &str = "spec.placementPolicy";
+pub(crate) const SUBGROUP_PLACEMENT_PATH: &str = "spec.placementPolicy.subGroup";
 
 pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
     let spec = &lws.spec;
@@ -57,7 +57,7 @@ pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
 }
 
 /// Warns of each annotation that `spec.placementPolicy` replaces, even if it is empty.
-pub(in crate::admission) fn warn_of_deprecated_annotations(lws: &Value, errors: &mut ErrorList) {
+pub(crate) fn warn_of_deprecated_annotations(lws: &Value, errors: &mut ErrorList) {
     for (key, field) in [
         (EXCLUSIVE_TOPOLOGY, GROUP_PLACEMENT_PATH),
         (SUBGROUP_EXCLUSIVE_TOPOLOGY, SUBGROUP_PLACEMENT_PATH),
@@ -97,7 +97,7 @@ fn check_level<'a>(
 }
 
 /// Denies a topology key that Kubernetes would reject in the affinity of every pod.
-pub(in crate::admission) fn check_topology_key(path: &str, key: &str, errors: &mut ErrorList) {
+pub(crate) fn check_topology_key(path: &str, key: &str, errors: &mut ErrorList) {
     if !key.is_empty() && !is_qualified_name(key) {
         errors.invalid(
             path,

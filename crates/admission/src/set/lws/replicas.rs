@@ -1,12 +1,11 @@
 //! Validates the number and size of groups.
 
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
-
-use crate::model::ErrorList;
+use lws_model::ErrorList;
 
 pub(super) const SIZE_PATH: &str = "spec.leaderWorkerTemplate.size";
 /// The total number of pods must fit in an `int32`.
-pub(in crate::admission) const MAX_PODS: i64 = 2_147_483_647;
+pub(crate) const MAX_PODS: i64 = 2_147_483_647;
 
 pub(super) fn check_replicas(spec: &LeaderWorkerSetSpec, errors: &mut ErrorList) {
     errors.check_bounds_of("spec", spec, |field| field == "replicas");

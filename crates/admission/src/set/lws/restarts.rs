@@ -2,9 +2,9 @@
 
 use lws_api::leaderworkerset::{LeaderWorkerTemplate, RestartBackoff};
 use lws_api::messages;
+use lws_model::ErrorList;
 
 use super::view::TEMPLATE_PATH;
-use crate::model::ErrorList;
 
 pub(super) fn check(template: &LeaderWorkerTemplate, errors: &mut ErrorList) {
     if let Some(max) = template.max_group_restarts

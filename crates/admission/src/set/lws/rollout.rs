@@ -2,13 +2,11 @@
 
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
+use lws_model::{ErrorList, IntOrPercent, Round};
 use validator::Validate;
 
-use crate::model::{ErrorList, IntOrPercent, Round};
-
-pub(in crate::admission) const CONFIGURATION_PATH: &str =
-    "spec.rolloutStrategy.rollingUpdateConfiguration";
-pub(in crate::admission) const BOTH_ZERO: &str = "must not be 0 when `maxSurge` is 0";
+pub(crate) const CONFIGURATION_PATH: &str = "spec.rolloutStrategy.rollingUpdateConfiguration";
+pub(crate) const BOTH_ZERO: &str = "must not be 0 when `maxSurge` is 0";
 
 pub(super) fn check(
     new: &LeaderWorkerSetSpec,
@@ -57,7 +55,7 @@ pub(super) fn check(
 
 /// Warns if `progressDeadlineSeconds` is below `startupDeadlineSeconds`, so that a rollout can time
 /// out while a group is still allowed to start.
-pub(in crate::admission) fn warn_of_short_progress_deadline(
+pub(crate) fn warn_of_short_progress_deadline(
     path: &str,
     spec: &LeaderWorkerSetSpec,
     progress_deadline: Option<i32>,
@@ -78,7 +76,7 @@ pub(in crate::admission) fn warn_of_short_progress_deadline(
 
 /// Validates `progressDeadlineSeconds` and the numeric ranges of the fields of `spec`. Skips
 /// `replicas`, because some DisaggregatedSet roles do not use that field.
-pub(in crate::admission) fn check_timing(
+pub(crate) fn check_timing(
     path: &str,
     spec: &impl Validate,
     min_ready: Option<i32>,
@@ -99,7 +97,7 @@ pub(in crate::admission) fn check_timing(
 }
 
 /// Validates `maxUnavailable` or `maxSurge`, and returns the value if it is valid.
-pub(in crate::admission) fn check_limit(
+pub(crate) fn check_limit(
     path: String,
     value: &IntOrString,
     errors: &mut ErrorList,
@@ -116,7 +114,7 @@ pub(in crate::admission) fn check_limit(
 
 /// Returns whether a set with `replicas` groups has both limits written as 0. A percentage that only
 /// rounds down to 0 is valid, because the controller then allows one unavailable group.
-pub(in crate::admission) fn blocks_rollout(
+pub(crate) fn blocks_rollout(
     unavailable: &IntOrString,
     surge: &IntOrString,
     replicas: i32,

@@ -12,12 +12,12 @@ pub(super) use delegation::check_owner;
 use lws_api::leaderworkerset::StartupPolicy;
 use lws_api::names::annotation::EXCLUSIVE_TOPOLOGY;
 use lws_api::scheduling::Scheduling;
+use lws_model::{Capabilities, ErrorList, Level, SchedulerProvider};
 use policy::{CoveredPods, PodGroupConfig};
 
 use super::replicas::SIZE_PATH;
 use super::view::LwsView;
-use crate::admission::set::volcano::{self, AnnotatedGroup};
-use crate::model::{Capabilities, ErrorList, Level, SchedulerProvider};
+use crate::set::volcano::{self, AnnotatedGroup};
 
 const PATH: &str = "spec.scheduling";
 

@@ -3,9 +3,9 @@
 use lws_api::leaderworkerset::{LeaderWorkerTemplate, SubGroupPolicy, SubGroupPolicyType};
 use lws_api::messages;
 use lws_api::names::annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY;
+use lws_model::ErrorList;
 
 use super::view::LwsView;
-use crate::model::ErrorList;
 
 const PATH: &str = "spec.leaderWorkerTemplate.subGroupPolicy.subGroupSize";
 

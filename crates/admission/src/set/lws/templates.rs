@@ -8,12 +8,12 @@ use lws_api::names::annotation::{
     WORKLOAD_AWARE_SCHEDULING,
 };
 use lws_api::template::PodTemplate;
+use lws_model::ErrorList;
 use serde_json::Value;
 
 use super::identity::IDENTITY_PATH;
 use super::placement::check_topology_key;
 use super::view::{LwsView, annotation_path};
-use crate::model::ErrorList;
 
 const LEADER_PATH: &str = "spec.leaderWorkerTemplate.leaderTemplate";
 const WORKER_PATH: &str = "spec.leaderWorkerTemplate.workerTemplate";

@@ -12,13 +12,13 @@ mod scheduling;
 mod spec;
 mod updates;
 
+use lws_fixtures::{manifest, merged};
+use lws_model::{Capabilities, Kind};
 use serde_json::{Value, json};
 
 use super::{default, validate};
-use crate::admission::fixture::summaries;
-use crate::admission::set;
-use crate::model::{Capabilities, Kind};
-use crate::testing::{manifest, merged};
+use crate::fixture::summaries;
+use crate::set;
 
 /// Builds a LeaderWorkerSet, applies a merge patch and then the defaults.
 fn lws(patch: Value) -> Value {

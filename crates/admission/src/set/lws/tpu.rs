@@ -4,10 +4,10 @@
 use lws_api::leaderworkerset::{LeaderWorkerSetSpec, SubGroupPolicyType};
 use lws_api::names::TPU_RESOURCE;
 use lws_api::template::PodTemplate;
+use lws_model::ErrorList;
+use lws_model::json::list_at;
 
-use crate::admission::pod::{has_own_hosts, requests_tpus};
-use crate::model::ErrorList;
-use crate::model::json::list_at;
+use crate::pod::{has_own_hosts, requests_tpus};
 
 const PATH: &str = "spec.leaderWorkerTemplate.subGroupPolicy";
 
@@ -34,10 +34,7 @@ impl TpuUse {
 
 /// Validates the layout of `new`, unless `old` is already invalid, so that a stored set stays
 /// editable.
-pub(in crate::admission) fn check(
-    new: &LeaderWorkerSetSpec,
-    old: Option<&LeaderWorkerSetSpec>,
-) -> ErrorList {
+pub(crate) fn check(new: &LeaderWorkerSetSpec, old: Option<&LeaderWorkerSetSpec>) -> ErrorList {
     if old.is_some_and(|old| !check_layout(old).is_empty()) {
         return ErrorList::default();
     }

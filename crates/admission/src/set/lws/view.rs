@@ -2,13 +2,13 @@
 
 use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSetSpec, LeaderWorkerTemplate};
 use lws_api::template::PodTemplate;
+use lws_model::Kind;
 use serde_json::Value;
 
-use crate::admission::object::SubmittedMetadata;
-use crate::model::Kind;
+use crate::object::SubmittedMetadata;
 
 /// The field path of the group template.
-pub(in crate::admission) const TEMPLATE_PATH: &str = "spec.leaderWorkerTemplate";
+pub(crate) const TEMPLATE_PATH: &str = "spec.leaderWorkerTemplate";
 /// The label that assigns an object to a queue of Kueue.
 pub const KUEUE_QUEUE: &str = "kueue.x-k8s.io/queue-name";
 /// The annotation that Kueue's mutating webhook adds to the pod templates of an object it manages.
@@ -16,7 +16,7 @@ pub const KUEUE_PARENT: &str = "kueue.x-k8s.io/pod-suspending-parent";
 
 /// A decoded LeaderWorkerSet, or the one that a DisaggregatedSet role would create.
 #[derive(Debug)]
-pub(in crate::admission) struct LwsView<'a> {
+pub(crate) struct LwsView<'a> {
     pub metadata: &'a SubmittedMetadata,
     pub spec: LeaderWorkerSetSpec,
     /// The spec as it was sent, including the unknown enum values that decoding drops.

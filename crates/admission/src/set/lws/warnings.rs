@@ -5,10 +5,10 @@ use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::annotation::{EXCLUSIVE_TOPOLOGY, RECREATE_AFTER_START};
 use lws_api::names::label;
 use lws_api::template::PodTemplate;
+use lws_model::ErrorList;
+use lws_resources::affinity::{has_own_affinity, has_subgroup_affinity};
 
 use super::view::LwsView;
-use crate::model::ErrorList;
-use crate::resources::affinity::{has_own_affinity, has_subgroup_affinity};
 
 pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
     let annotations = Some(&lws.metadata.annotations);
@@ -123,7 +123,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::admission::object::SubmittedMetadata;
+    use crate::object::SubmittedMetadata;
 
     /// Asserts the only warning, if any, for a set with these annotations and group template.
     #[track_caller]

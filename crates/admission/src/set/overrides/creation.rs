@@ -12,12 +12,12 @@
 use std::collections::BTreeSet;
 
 use lws_api::names::annotation::{GROUP_IDENTITY, OVERRIDES, POD_TERMINATION_POLICY};
+use lws_model::json::raw;
+use lws_model::state::Annotated as _;
 use serde_json::{Map, Value, json};
 
 use super::roles;
-use crate::admission::object::stored_role;
-use crate::model::json::raw;
-use crate::model::state::Annotated as _;
+use crate::object::stored_role;
 
 /// Marks a role in the [record annotation](Field::record), as in `spec:prefill`. The role got the
 /// field's value from its own spec rather than from an override, so updates may change that value.

@@ -4,13 +4,13 @@
 use std::sync::LazyLock;
 
 use lws_api::extensions::EXTENSIONS;
+use lws_model::json::raw;
+use lws_model::{ErrorList, FieldError, FieldErrorType, Kind};
 use serde_json::{Map, Value, json};
 
 use super::{creation, path};
-use crate::admission::set::schema::Violations;
-use crate::admission::set::spelling::simplify;
-use crate::model::json::raw;
-use crate::model::{ErrorList, FieldError, FieldErrorType, Kind};
+use crate::set::schema::Violations;
+use crate::set::spelling::simplify;
 
 /// The maximum size of the annotation. The recommended value needs about 250 bytes.
 const MAX_BYTES: usize = 16 << 10;

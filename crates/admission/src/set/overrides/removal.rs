@@ -6,15 +6,15 @@
 
 use lws_api::leaderworkerset::{LeaderWorkerSetSpec, RestartBackoff};
 use lws_api::names::annotation::{LAST_APPLIED, OVERRIDES};
+use lws_model::decode;
+use lws_model::json::raw;
+use lws_model::state::Annotated as _;
 use serde_json::{Value, json};
 
 use super::parse::Overrides;
 use super::roles;
-use crate::admission::object::{decode_stored, stored_role};
-use crate::admission::set::lws::rollout::blocks_rollout;
-use crate::model::decode;
-use crate::model::json::raw;
-use crate::model::state::Annotated as _;
+use crate::object::{decode_stored, stored_role};
+use crate::set::lws::rollout::blocks_rollout;
 
 const LIMITS: &str = "/spec/rolloutStrategy/rollingUpdateConfiguration";
 

@@ -1,10 +1,10 @@
 use lws_api::names::annotation::{GROUP_IDENTITY, LAST_APPLIED, POD_TERMINATION_POLICY};
+use lws_model::Capabilities;
+use lws_resources::templates::without_nulls;
 use serde_json::json;
 
 use super::*;
-use crate::admission::set::{self, MutatedSet};
-use crate::model::Capabilities;
-use crate::revision::without_nulls;
+use crate::set::{self, MutatedSet};
 
 const KINDS: [Kind; 2] = [Kind::LeaderWorkerSet, Kind::DisaggregatedSet];
 const EVERY_FIELD: &str = "

@@ -1,8 +1,8 @@
 use lws_api::names::FIELD_MANAGER;
+use lws_model::Kind;
 
 use super::*;
-use crate::admission::set::{self, MutatedSet};
-use crate::model::Kind;
+use crate::set::{self, MutatedSet};
 
 const KINDS: [Kind; 2] = [Kind::LeaderWorkerSet, Kind::DisaggregatedSet];
 const EARLIER: Option<&str> = Some("2026-01-01T11:00:00Z");

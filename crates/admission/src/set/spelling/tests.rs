@@ -1,12 +1,12 @@
+use lws_fixtures::manifest;
+use lws_model::json::raw;
+use lws_model::{Capabilities, Kind};
+use lws_resources::templates::normalize;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-use crate::admission::set::schema::Violations;
-use crate::admission::set::{mutate, validate};
-use crate::model::json::raw;
-use crate::model::{Capabilities, Kind};
-use crate::revision::normalize;
-use crate::testing::manifest;
+use crate::set::schema::Violations;
+use crate::set::{mutate, validate};
 
 const KINDS: [Kind; 2] = [Kind::LeaderWorkerSet, Kind::DisaggregatedSet];
 

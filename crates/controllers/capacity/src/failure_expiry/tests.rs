@@ -1,9 +1,9 @@
 //! The failures have the notation of [`failure_log`].
 
+use lws_fixtures::*;
+
 use super::*;
-use crate::controllers::capacity::{observe, plan};
-use crate::controllers::disaggregatedset::tests::fixture as ds;
-use crate::testing::*;
+use crate::{observe, plan};
 
 const DAY: i64 = 86_400;
 
@@ -172,7 +172,8 @@ fn oldest_failures_beyond_the_limits_are_removed() {
 fn reconcile_updates_the_logs_of_both_kinds_of_set_and_returns_for_the_expiry() {
     let policy = json!({"capacityPolicy": {"schedulingDeadlineSeconds": 0}});
     let failures = failure_log("A A A").failures;
-    let mut object = ds::nginx(policy.clone(), json!({}));
+    let roles = json!({"roles": [{"name": "a", "spec": policy}]});
+    let mut object = disaggregated_set("pd").spec(roles).build();
     object.status.node_failures = failures.clone();
     let set = demo()
         .spec(policy)

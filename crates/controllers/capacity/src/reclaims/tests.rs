@@ -7,20 +7,17 @@ mod quota;
 
 use lws_api::capacity::MAX_RECLAIMED_GROUPS;
 use lws_api::names::{annotation, ds_label};
-use serde_json::{Value, json};
-
-use super::*;
-use crate::cache::{Cache, Triggers};
-use crate::controllers::capacity;
-use crate::controllers::leaderworkerset::observe;
-use crate::controllers::leaderworkerset::tests::fixture::reconcile;
-use crate::model::{Lws, Pod};
-use crate::plan::Plan;
-use crate::resources::revision::revision_data;
-use crate::testing::{
+use lws_cache::{Cache, Triggers};
+use lws_fixtures::{
     Builder, CacheExt, StepExt, at, controller_revision, key, leader, leader_sts, lws, node, secs,
     worker, worker_sts,
 };
+use lws_model::{Lws, Pod};
+use lws_plan::Plan;
+use lws_resources::revision::revision_data;
+use serde_json::{Value, json};
+
+use super::*;
 
 const START: i64 = 1000;
 const OVERDUE: i64 = START + 60;
@@ -116,8 +113,8 @@ impl Namespace {
     }
 
     fn plan(&self, second: i64) -> Plan {
-        let snapshot = capacity::observe(&key("").namespace, &self.cache).unwrap_or_default();
-        capacity::plan(&snapshot, at(second))
+        let snapshot = crate::observe(&key("").namespace, &self.cache).unwrap_or_default();
+        crate::plan(&snapshot, at(second))
     }
 
     /// Stores the planned statuses, and returns the keys that the last of them enqueues.
@@ -642,22 +639,6 @@ fn recorded_reclaim_enqueues_its_group() {
     assert_eq!(triggers.groups, [key("a-1")].into());
 }
 
-#[test]
-fn unschedulable_workers_are_reported_with_what_their_groups_occupy() {
-    let without_policy = set("a").spec(json!({"capacityPolicy": null}));
-    let namespace = Namespace::of(requesting(without_policy, json!({GPU: 8})), &[3, 2, 1, 0]);
-    let conditions = reconcile(&observe(&key("a"), &namespace.cache).unwrap()).conditions();
-    let progressing = conditions.iter().find(|it| it.type_ == "Progressing");
-    assert_eq!(progressing.unwrap().reason, "GroupUnschedulable");
-    assert_eq!(
-        progressing.unwrap().message,
-        "3 group(s) cannot be scheduled, and 2 of the groups occupy capacity for 3 pod(s) with 24 \
-         nvidia.com/gpu without serving. Add capacity, or set \
-         capacityPolicy.schedulingDeadlineSeconds if several groups block each other or a group is \
-         tied to too small a domain. The scheduler reports for pod a-1-2: Too many pods"
-    );
-}
-
 /// The set `bad` is scheduled, and the set `good` lacks one node. They are revisions of one role.
 #[test]
 fn choice_waits_for_a_deadline_that_is_about_to_end() {
@@ -702,7 +683,7 @@ fn group_has_left_once_its_replacement_is_admitted() {
         namespace.remove_group("a", 1);
         namespace.cache.put(leader);
         namespace.cache.put(bound(member("a", 1, 1), OVERDUE + 1));
-        let snapshot = capacity::observe(&key("").namespace, &namespace.cache).unwrap();
+        let snapshot = crate::observe(&key("").namespace, &namespace.cache).unwrap();
         let stages = Vec::from_iter(snapshot.pending_sets[0].stages.values().copied());
         assert_eq!(stages, [expected]);
     }

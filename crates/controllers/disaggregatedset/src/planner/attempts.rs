@@ -246,10 +246,8 @@ fn protect_sub_roles(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::controllers::disaggregatedset::planner::state::{
-        SharedChild, SharedSubRole, SubRoleGroups,
-    };
-    use crate::testing::slice::{SliceModel, ready, replicas};
+    use crate::planner::state::{SharedChild, SharedSubRole, SubRoleGroups};
+    use crate::tests::slice_model::{SliceModel, ready, replicas};
 
     /// Builds the sub-roles `x` and `y`. Old ordinals 0 and 1 are broken groups of `x`, and 2 and 3
     /// are ready groups of `y`.

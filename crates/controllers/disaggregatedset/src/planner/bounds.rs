@@ -167,8 +167,8 @@ impl Bounds {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::controllers::disaggregatedset::planner::state::ReplicaCounts;
-    use crate::testing::slice::{SliceModel, ready};
+    use crate::planner::state::ReplicaCounts;
+    use crate::tests::slice_model::{SliceModel, ready};
 
     #[test]
     fn groups_of_roles_that_nothing_requires_do_not_count_as_serving() {

@@ -2,11 +2,12 @@
 
 use std::iter::zip;
 
+use lws_model::serving::revision_serves;
+
 use super::bounds::Bounds;
 use super::role_bounds::RoleBounds;
 use super::state::{ReplicaCounts, SliceRollout};
 use super::window::Window;
-use crate::model::serving::revision_serves;
 
 /// Returns each role's next replicas in the old revision that is being scaled down.
 ///
@@ -286,7 +287,7 @@ fn serving_after(bounds: &Bounds, counts: &[u64]) -> Vec<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::slice::{SliceModel, replicas};
+    use crate::tests::slice_model::{SliceModel, replicas};
 
     #[test]
     fn retirement_that_takes_the_last_ready_group_of_a_required_role_is_unsafe() {

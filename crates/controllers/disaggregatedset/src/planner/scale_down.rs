@@ -92,7 +92,7 @@ fn keep_started_groups(row: &RoleBounds, goal: u64) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::slice::{SliceModel, ready};
+    use crate::tests::slice_model::{SliceModel, ready};
 
     #[test]
     fn target_shrinks_only_while_its_remaining_groups_are_known_to_serve() {

@@ -6,8 +6,7 @@
 use std::iter::zip;
 
 use lws_api::disaggregatedset::{ScaleDownPolicy, ScaleUpPolicy};
-
-use crate::model::serving::revision_serves;
+use lws_model::serving::revision_serves;
 
 /// The replica counts and limits of one slice during a rollout.
 ///
@@ -28,7 +27,7 @@ pub struct SliceRollout {
     pub old: Vec<Vec<ReplicaCounts>>,
     /// The old LeaderWorkerSets whose groups are divided among sub-roles.
     pub shared_children: Vec<SharedChild>,
-    /// How many old revisions the user has [rolled back](crate::model::was_rolled_back) from. They
+    /// How many old revisions the user has [rolled back](lws_model::was_rolled_back) from. They
     /// are the first entries of `old`.
     pub rolled_back: usize,
     /// The index of an old revision that must free capacity for the new revision. One of its roles
@@ -46,7 +45,7 @@ pub struct SliceRollout {
     /// Whether a role of the new revision has no scheduled group yet, and has waited less than 60
     /// seconds.
     pub has_role_awaiting_scheduler: bool,
-    /// Whether an old role has [only just](crate::model::recovery) lost its last ready group, and
+    /// Whether an old role has [only just](lws_model::recovery) lost its last ready group, and
     /// may still recover.
     pub has_newly_unready_group: bool,
     /// Whether `maxUnavailable: 0` protects the load of an old group.

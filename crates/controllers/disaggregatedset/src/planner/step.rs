@@ -173,8 +173,8 @@ fn retire_one(bounds: &Bounds, eligible: impl Iterator<Item = bool>) -> Option<P
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::controllers::disaggregatedset::planner::bounds::Relax;
-    use crate::testing::slice::{SliceModel, ready, replicas};
+    use crate::planner::bounds::Relax;
+    use crate::tests::slice_model::{SliceModel, ready, replicas};
 
     fn fallback_floors(slice: &SliceModel) -> Vec<u64> {
         let bounds = Bounds::relaxed(&slice.rollout(), Some(0), &[Relax::AllFloorsByOne]);

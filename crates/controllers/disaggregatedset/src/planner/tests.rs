@@ -1,4 +1,4 @@
-//! The planner's decisions, in the notation of [`crate::testing::slice`].
+//! The planner's decisions, in the notation of [`crate::tests::slice_model`].
 
 mod deadlocks;
 mod examples;

@@ -3,9 +3,8 @@
 use std::ops::Deref;
 
 use lws_api::names::ds_label;
-
-use crate::model::Timers;
-use crate::model::{Group, Placement, recovery};
+use lws_model::Timers;
+use lws_model::{Group, Placement, recovery};
 
 /// One group (a leader and its workers) of a child LeaderWorkerSet.
 #[derive(Clone, Debug, PartialEq)]

@@ -1,13 +1,13 @@
 //! Ready and committed group counts for both identities.
 
 use lws_api::names::{annotation, ds_label, label};
+use lws_fixtures::{
+    Builder, CacheExt, Cached, annotated, controlled_by, lws, parse_leaders, pod, replica_set,
+    stateful_set, terminating,
+};
 use serde_json::{Value, json};
 
 use super::*;
-use crate::testing::{
-    self, Builder, CacheExt, Cached, annotated, controlled_by, lws, parse_leaders, pod,
-    replica_set, stateful_set, terminating,
-};
 
 /// A child named `c` and a cache with its workloads and pods.
 struct Fixture {
@@ -378,7 +378,7 @@ fn hash(replicas: i32, deployment: Value, replica_sets: &[(&str, i32)]) -> Fixtu
     let identity = json!({"spec": {"groupIdentity": "Hash"}});
     let mut fixture = Fixture::with(replicas, replicas, identity, json!({}));
     fixture.cache.put(
-        owned(testing::deployment("c"), "c")
+        owned(lws_fixtures::deployment("c"), "c")
             .uid("deployment-uid")
             .replicas(replicas)
             .observed_generation(3)

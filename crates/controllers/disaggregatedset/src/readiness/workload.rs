@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use lws_api::leaderworkerset::GroupIdentity;
+use lws_cache::Cache;
+use lws_model::{Deployment, Lws, Pod, ReplicaSet, StatefulSet, state};
 
 use super::group::ChildGroup;
-use crate::cache::Cache;
-use crate::model::{Deployment, Lws, Pod, ReplicaSet, StatefulSet, state};
 
 /// The StatefulSet or Deployment that creates the leader pods of a child.
 pub(super) enum ChildWorkload<'a> {

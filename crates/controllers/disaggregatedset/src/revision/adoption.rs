@@ -7,18 +7,18 @@ use lws_api::disaggregatedset::{EmbeddedMetadata, Role};
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::{annotation, ds_label};
 use lws_api::packed::Packed;
+use lws_model::compute_domain::set_slice_domain;
+use lws_model::json::{CONTAINER_LISTS, list_at_mut};
+use lws_model::state::compute_domain::{ENABLED, is_disabled};
+use lws_model::{CompactMap, Ds, state};
+use lws_resources::child_lws::APP_LABEL;
+use lws_resources::compute_domain::{needs_domain, remove_claim};
+use lws_resources::templates::ds_hash::{canonical_json, canonical_spec, templates};
+use lws_resources::templates::normalize;
+use lws_resources::{affinity, int32, string_map, to_json};
 use serde_json::Value;
 
-use crate::controllers::disaggregatedset::children::DsChild;
-use crate::model::compute_domain::set_slice_domain;
-use crate::model::json::{CONTAINER_LISTS, list_at_mut};
-use crate::model::state::compute_domain::{ENABLED, is_disabled};
-use crate::model::{CompactMap, Ds, state};
-use crate::resources::child_lws::APP_LABEL;
-use crate::resources::compute_domain::{needs_domain, remove_claim};
-use crate::resources::{affinity, int32, string_map, to_json};
-use crate::revision::ds_hash::{canonical_json, canonical_spec, templates};
-use crate::revision::normalize;
+use crate::children::DsChild;
 
 /// The prefix of the labels and annotations that the DisaggregatedSet controller writes.
 const MANAGED_PREFIX: &str = "disaggregatedset.x-k8s.io/";

@@ -10,14 +10,14 @@ use std::sync::Arc;
 use lws_api::disaggregatedset::Role;
 use lws_api::names::ds_label;
 use lws_api::packed::Packed;
+use lws_model::{Ds, Revision, state};
+use lws_resources::ds_revision;
+use lws_resources::templates::ds_hash;
 
 use super::adoption::original_role;
 use super::slice_domains::without_ineffective_request;
 use super::target::TargetRevision;
-use crate::controllers::disaggregatedset::children::{DsChild, DsChildren, newest_first};
-use crate::model::{Ds, Revision, state};
-use crate::resources::ds_revision;
-use crate::revision::ds_hash;
+use crate::children::{DsChild, DsChildren, newest_first};
 
 /// The maximum number of revisions to rebuild from children. It bounds the work, because a user can
 /// create any number of LeaderWorkerSets with the DisaggregatedSet's owner reference.

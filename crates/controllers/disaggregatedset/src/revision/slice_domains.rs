@@ -1,12 +1,13 @@
 //! Decides whether to honor the annotation that requests a
-//! [ComputeDomain](crate::model::ComputeDomain) per slice.
+//! [ComputeDomain](lws_model::ComputeDomain) per slice.
 
 use std::sync::Arc;
 
+use lws_model::state::compute_domain;
+use lws_model::{Ds, Revision};
+
 use super::target::TargetRevision;
-use crate::controllers::disaggregatedset::children::DsChildren;
-use crate::model::state::compute_domain;
-use crate::model::{Ds, Revision};
+use crate::children::DsChildren;
 
 /// Returns a copy of `ds` without its request for a ComputeDomain per slice, if that request must
 /// be ignored. Otherwise returns `None`. `is_enabled` is the feature gate.
@@ -17,7 +18,7 @@ use crate::model::{Ds, Revision};
 /// | The feature gate is disabled | Ignored, because the pods would wait for a domain forever |
 /// | It was made before the controller supported it | Ignored until the next revision, so that an upgrade restarts no pod |
 /// | Otherwise | Honored |
-pub(crate) fn without_ineffective_request(
+pub fn without_ineffective_request(
     ds: &Ds,
     children: &DsChildren,
     history: &[Arc<Revision>],

@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use lws_api::names::ds_label;
+use lws_model::{Ds, Revision, state};
+use lws_resources::ds_revision;
+use lws_resources::templates::ds_hash;
+use lws_resources::templates::upstream_hash::upstream_hash;
+use lws_status::conditions::{RECONCILING, STALLED, find_true};
 
 use super::adoption::{self, is_legacy};
-use crate::controllers::disaggregatedset::children::{DsChild, DsChildren, newest_first};
-use crate::model::{Ds, Revision, state};
-use crate::resources::ds_revision;
-use crate::revision::ds_hash;
-use crate::revision::upstream_hash::upstream_hash;
-use crate::status::conditions::{RECONCILING, STALLED, find_true};
+use crate::children::{DsChild, DsChildren, newest_first};
 
 /// The revision that matches the current spec, to which all slices roll out.
 ///
@@ -238,14 +238,14 @@ fn distance(ds: &Ds, children: &[&DsChild], is_edited: bool) -> Option<usize> {
 #[cfg(test)]
 mod tests {
     use lws_api::names::ds_annotation;
+    use lws_fixtures::{annotated, decode};
+    use lws_resources::ds_revision::DsRevision;
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::controllers::disaggregatedset::tests::fixture::{
+    use crate::tests::fixture::{
         built_child, ds, nginx, owned, patched, snapshot, upstream_child, with_template,
     };
-    use crate::resources::ds_revision::DsRevision;
-    use crate::testing::{annotated, decode};
 
     /// Upstream's hash of `default_ds`.
     const NAME: &str = "69150551";

@@ -6,16 +6,16 @@ use lws_api::disaggregatedset::{Role, ScalingMode, SubRole};
 use lws_api::leaderworkerset::{LeaderWorkerSetSpec, LeaderWorkerTemplate};
 use lws_api::names::annotation::{CHANGE_CAUSE, UNDONE_VERSION};
 use lws_api::names::ds_annotation::{AUTO_COMPUTE_DOMAIN, PAUSED};
+use lws_model::compute_domain::{role_annotations, set_slice_domain};
+use lws_model::state::compute_domain::{DISABLED, ENABLED, is_per_slice};
+use lws_model::{Ds, state};
+use lws_resources::templates::ds_hash::canonical_spec;
+use lws_resources::{ds_revision, int32};
 use serde_json::{Value, json};
 
 use super::history::DsHistoryEntry;
-use crate::controllers::disaggregatedset::children::{DsChild, DsChildren};
-use crate::controllers::disaggregatedset::sub_roles;
-use crate::model::compute_domain::{role_annotations, set_slice_domain};
-use crate::model::state::compute_domain::{DISABLED, ENABLED, is_per_slice};
-use crate::model::{Ds, state};
-use crate::resources::{ds_revision, int32};
-use crate::revision::ds_hash::canonical_spec;
+use crate::children::{DsChild, DsChildren};
+use crate::sub_roles;
 
 /// A ControllerRevision whose data cannot be decoded.
 #[derive(Debug, thiserror::Error)]

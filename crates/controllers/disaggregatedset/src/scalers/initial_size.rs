@@ -10,13 +10,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use lws_api::disaggregatedset::{Role, ScalingMode};
+use lws_model::Ds;
+use lws_model::numbers::unsigned;
+use lws_model::rename::{RoleContent, has_scaler, previous_names};
 
-use crate::controllers::disaggregatedset::children::{DsChild, DsChildren};
-use crate::controllers::disaggregatedset::sub_roles::{self, SubRoleCounts, distribute};
-use crate::controllers::disaggregatedset::targets::ScalingUnit;
-use crate::model::Ds;
-use crate::model::numbers::unsigned;
-use crate::model::rename::{RoleContent, has_scaler, previous_names};
+use crate::children::{DsChild, DsChildren};
+use crate::sub_roles::{self, SubRoleCounts, distribute};
+use crate::targets::ScalingUnit;
 
 /// Returns the initial replicas of a new scaler. `scaler` looks up `spec.replicas` of a role's or
 /// sub-role's previous scaler.

@@ -1,12 +1,10 @@
 use lws_api::names::ds_annotation;
+use lws_fixtures::{annotated, terminating};
 use serde_json::json;
 
 use super::*;
-use crate::controllers::disaggregatedset::children::DsChild;
-use crate::controllers::disaggregatedset::tests::fixture::{
-    built_child, child, ds, owned, patched_scaler, scaler,
-};
-use crate::testing::{annotated, terminating};
+use crate::children::DsChild;
+use crate::tests::fixture::{built_child, child, ds, owned, patched_scaler, scaler};
 
 fn sample_ds() -> Ds {
     ds(

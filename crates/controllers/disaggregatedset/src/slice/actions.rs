@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use crate::controllers::disaggregatedset::planner::Violation;
-use crate::controllers::disaggregatedset::sub_roles::{SubRoleCountsError, SyncStep};
-use crate::plan::OnError;
+use lws_plan::OnError;
+
+use crate::planner::Violation;
+use crate::sub_roles::{SubRoleCountsError, SyncStep};
 
 /// The verdict, actions and events for one slice in one reconcile.
 #[derive(Clone, Debug, PartialEq, Eq)]

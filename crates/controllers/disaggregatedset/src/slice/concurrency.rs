@@ -12,12 +12,12 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use lws_api::disaggregatedset::DisaggregatedSetSpec;
+use lws_model::{IntOrPercent, Round};
 
 use super::revisions::Revisions;
 use super::running;
 use super::state::{ChildSummary, Slice, SliceStop};
 use super::units;
-use crate::model::{IntOrPercent, Round};
 
 /// The settings and the state that can stop the rollout of a slice. With the default value, no
 /// slice is stopped.

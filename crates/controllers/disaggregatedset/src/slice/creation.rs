@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::actions::{MissingChild, SliceAction};
 use super::revisions::Revisions;
 use super::state::{Slice, SliceStop};
-use crate::controllers::disaggregatedset::targets::RoleTarget;
+use crate::targets::RoleTarget;
 
 /// The missing LeaderWorkerSets that this reconcile must not create, for example because their
 /// template was rejected.

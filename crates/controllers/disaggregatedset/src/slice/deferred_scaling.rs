@@ -6,7 +6,7 @@ use lws_api::disaggregatedset::{ScaleDownPolicy, ScaleUpPolicy};
 
 use super::running::has_unit;
 use super::state::{ChildSummary, Slice};
-use crate::controllers::disaggregatedset::targets::RoleTarget;
+use crate::targets::RoleTarget;
 
 /// Keeps only those changes of replicas whose direction is `Immediate`. A role without such a change
 /// is removed from [`Slice::roles`], so that its children stay as they are.

@@ -4,8 +4,9 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use lws_model::was_rolled_back;
+
 use super::state::{ChildSummary, Slice};
-use crate::model::was_rolled_back;
 
 /// One child LeaderWorkerSet per role name.
 pub(super) type ByRole<'a> = BTreeMap<&'a Arc<str>, &'a ChildSummary>;

@@ -13,11 +13,9 @@ use super::revisions::{ByRole, Revisions};
 use super::state::{ChildSummary, Slice};
 use super::sync::{ChildSync, sync_child};
 use super::units::{self, RolloutUnit};
-use crate::controllers::disaggregatedset::planner::{
-    self, ReplicaStep, RolloutDecision, SliceRollout, StepKind, Violation,
-};
-use crate::controllers::disaggregatedset::sub_roles::SyncRequest;
-use crate::controllers::disaggregatedset::targets::{RoleTarget, ScalingUnit};
+use crate::planner::{self, ReplicaStep, RolloutDecision, SliceRollout, StepKind, Violation};
+use crate::sub_roles::SyncRequest;
+use crate::targets::{RoleTarget, ScalingUnit};
 
 const READINESS_UNKNOWN: &str = "waiting until the readiness of all groups is known";
 

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use super::revisions::{ByRole, Revisions};
 use super::state::{ChildSummary, Slice, SliceStop};
 use super::units::{self, RolloutUnit};
-use crate::controllers::disaggregatedset::planner::{RunningLimits, RunningRevision, RunningSlice};
-use crate::controllers::disaggregatedset::targets::ScalingUnit;
+use crate::planner::{RunningLimits, RunningRevision, RunningSlice};
+use crate::targets::ScalingUnit;
 
 /// The children of one revision that are not terminating.
 pub(super) struct RevisionChildren<'a> {

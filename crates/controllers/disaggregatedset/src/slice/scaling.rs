@@ -6,8 +6,8 @@ use super::creation::DeferredCreations;
 use super::revisions::Revisions;
 use super::state::{ChildSummary, Slice};
 use super::sync::{ChildSync, sync_child};
-use crate::controllers::disaggregatedset::sub_roles::SyncRequest;
-use crate::controllers::disaggregatedset::targets::RoleTarget;
+use crate::sub_roles::SyncRequest;
+use crate::targets::RoleTarget;
 
 /// The next change of one role.
 enum RoleScaling<'a> {

@@ -4,16 +4,14 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use lws_api::disaggregatedset::{ScaleDownPolicy, ScaleUpPolicy};
+use lws_model::state;
 
 use super::actions::{Scale, SliceAction};
-use crate::controllers::disaggregatedset::children::DsChild;
-use crate::controllers::disaggregatedset::max_unavailable::MaxUnavailable;
-use crate::controllers::disaggregatedset::planner::ReplicaCounts;
-use crate::controllers::disaggregatedset::sub_roles::{
-    SubRoleCounts, SubRoleCountsError, SubRoleState,
-};
-use crate::controllers::disaggregatedset::targets::RoleTarget;
-use crate::model::state;
+use crate::children::DsChild;
+use crate::max_unavailable::MaxUnavailable;
+use crate::planner::ReplicaCounts;
+use crate::sub_roles::{SubRoleCounts, SubRoleCountsError, SubRoleState};
+use crate::targets::RoleTarget;
 
 /// The desired and observed state of a *slice*: an independent copy of all roles.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -120,7 +118,7 @@ pub struct ChildSummary {
     /// Whether the child has replicas but no scheduled group, and has waited less than 60 seconds.
     pub awaits_scheduler: bool,
     /// Whether the role or a sub-role has no ready group but may recover, because it [only just
-    /// became unready](crate::model::recovery) or is restarting.
+    /// became unready](lws_model::recovery) or is restarting.
     pub has_newly_unready_group: bool,
     /// Whether an unready group is loading, and `maxUnavailable: 0` protects it.
     pub protects_load: bool,

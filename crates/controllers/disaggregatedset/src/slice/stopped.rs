@@ -10,9 +10,9 @@ use super::running::{self, RevisionChildren};
 use super::state::{ChildSummary, Slice, SliceStop};
 use super::sync::{ChildSync, sync_child};
 use super::units::{self, RolloutUnit};
-use crate::controllers::disaggregatedset::planner::StoppedSize;
-use crate::controllers::disaggregatedset::sub_roles::{SubRoleCounts, SyncRequest};
-use crate::controllers::disaggregatedset::targets::RoleTarget;
+use crate::planner::StoppedSize;
+use crate::sub_roles::{SubRoleCounts, SyncRequest};
+use crate::targets::RoleTarget;
 
 /// The event message for a rollout that waits for its new revision to recover.
 const AWAITS_RECOVERY: &str = "the new revision is failing, lacks capacity or is past its \

@@ -2,7 +2,7 @@
 
 use super::actions::{SliceAction, SliceError};
 use super::state::ChildSummary;
-use crate::controllers::disaggregatedset::sub_roles::{SyncRequest, SyncResult, sync};
+use crate::sub_roles::{SyncRequest, SyncResult, sync};
 
 /// What must happen next to give a LeaderWorkerSet the requested sub-role labels and counts.
 pub(super) enum ChildSync {

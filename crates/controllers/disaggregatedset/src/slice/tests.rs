@@ -1,4 +1,4 @@
-//! The actions and events of one slice, in the notation of [`crate::testing::slice`].
+//! The actions and events of one slice, in the notation of [`crate::tests::slice_model`].
 
 mod concurrency;
 mod rollout;
@@ -7,7 +7,7 @@ mod stopped;
 mod sub_roles;
 
 use super::*;
-use crate::testing::slice::{SliceModel, ready, replicas};
+use crate::tests::slice_model::{SliceModel, ready, replicas};
 
 /// Plans a slice whose creations are not deferred.
 fn plan(slice: &Slice) -> SlicePlan {

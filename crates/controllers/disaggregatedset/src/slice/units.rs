@@ -8,11 +8,11 @@ use lws_api::disaggregatedset::ScaleDownPolicy;
 
 use super::revisions::{ByRole, Revisions};
 use super::state::{ChildSummary, Slice};
-use crate::controllers::disaggregatedset::planner::{
+use crate::planner::{
     LeaderOnlyReadyGroups, ReplicaCounts, RoleState, SharedChild, SliceRollout, deferred_replicas,
 };
-use crate::controllers::disaggregatedset::sub_roles::SubRoleCounts;
-use crate::controllers::disaggregatedset::targets::{RoleLimits, ScalingUnit, UnitTarget};
+use crate::sub_roles::SubRoleCounts;
+use crate::targets::{RoleLimits, ScalingUnit, UnitTarget};
 
 /// A sub-role, or a role without sub-roles, of any revision. The planner treats both as roles.
 pub(super) struct RolloutUnit<'a> {

@@ -7,25 +7,25 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::disaggregatedset::{ReplicaStatus, Role};
 use lws_api::progress::RolloutProgress;
 use lws_api::record::StatusRecord;
-
-use crate::controllers::disaggregatedset::canary;
-use crate::controllers::disaggregatedset::children::DsChild;
-use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
-use crate::controllers::disaggregatedset::sub_roles;
-use crate::controllers::disaggregatedset::targets::{DesiredRole, unresolved};
-use crate::controllers::disaggregatedset::timing;
-use crate::model::{Timers, state};
-use crate::plan::batch::truncate_messages;
-use crate::status::conditions::{
+use lws_model::{Timers, state};
+use lws_plan::batch::truncate_messages;
+use lws_status::conditions::{
     AVAILABLE, ConditionDetail, NODE_LOST, PAUSED, PODS_FAILING, PODS_STUCK, PODS_WAITING,
     PROGRESSING, RECONCILING, RECREATION_DELAYED, REPLICA_FAILURE, ROLLOUT_PAUSED, STALLED,
     SURGE_EVICTION, UNSCHEDULABLE, WORKERS_NOT_READY, find, find_true, has_been_available, put,
     waiting_for,
 };
-use crate::status::message::{CANARY_STOP, MAX_SENTENCES, sentences, with_detail, with_effect};
-use crate::status::progress::exceeded;
-use crate::status::record::{Observations, Stall, last_two};
-use crate::status::state::{SetFacts, SetState};
+use lws_status::message::{CANARY_STOP, MAX_SENTENCES, sentences, with_detail, with_effect};
+use lws_status::progress::exceeded;
+use lws_status::record::{Observations, Stall, last_two};
+use lws_status::state::{SetFacts, SetState};
+
+use crate::canary;
+use crate::children::DsChild;
+use crate::snapshot::DsSnapshot;
+use crate::sub_roles;
+use crate::targets::{DesiredRole, unresolved};
+use crate::timing;
 
 /// The maximum number of children that one condition message quotes.
 const MAX_CHILD_REPORTS: usize = 3;

@@ -1,12 +1,13 @@
 //! Explains why a reconcile could not create or change an object.
 
-use crate::controllers::disaggregatedset::output::{DsPlan, DsStatusInput};
-use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
-use crate::model::Target;
-use crate::plan::Purpose;
-use crate::plan::denial::without_usage;
-use crate::plan::outcome::{ErrorKind, Outcome};
-use crate::status::conditions::{ConditionDetail, REPLICA_FAILURE, find_true};
+use lws_model::Target;
+use lws_plan::Purpose;
+use lws_plan::denial::without_usage;
+use lws_plan::outcome::{ErrorKind, Outcome};
+use lws_status::conditions::{ConditionDetail, REPLICA_FAILURE, find_true};
+
+use crate::output::{DsPlan, DsStatusInput};
+use crate::snapshot::DsSnapshot;
 
 /// Returns the detail of the `ReplicaFailure` condition.
 pub(super) fn replica_failure(

@@ -2,15 +2,16 @@
 
 use lws_api::names::{ds_label, label};
 use lws_api::rolescaler::DisaggregatedSetRoleScalerStatus;
+use lws_model::Timers;
+use lws_model::{Kind, RoleScaler, Target};
+use lws_plan::{Intent, OnError, Precondition, Reason, Step};
+use lws_status::conditions::{ConditionDetail, put};
+use lws_status::patch::replace_status;
+use lws_status::unsupported;
 
-use crate::controllers::disaggregatedset::replicas;
-use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
-use crate::controllers::disaggregatedset::targets::ScalingUnit;
-use crate::model::Timers;
-use crate::model::{Kind, RoleScaler, Target};
-use crate::plan::{Intent, OnError, Precondition, Reason, Step};
-use crate::status::conditions::{ConditionDetail, put};
-use crate::status::patch::replace_status;
+use crate::replicas;
+use crate::snapshot::DsSnapshot;
+use crate::targets::ScalingUnit;
 
 /// Returns the patch of the scaler's status, if that has changed.
 pub(super) fn status_step(
@@ -20,7 +21,8 @@ pub(super) fn status_step(
     timers: &Timers,
 ) -> Option<Step> {
     let mut status = scaler_status(snapshot, unit, scaler, timers);
-    let event = scaler.unsupported.report(
+    let event = unsupported::report(
+        &scaler.unsupported,
         scaler,
         scaler.meta.generation,
         &mut status.conditions,

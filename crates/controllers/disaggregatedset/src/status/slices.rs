@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::controllers::disaggregatedset::children::DsChild;
-use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
-use crate::model::state;
+use lws_model::state;
+
+use crate::children::DsChild;
+use crate::snapshot::DsSnapshot;
 
 /// `status.updatedSlices` and `status.updatingSlices`.
 #[derive(Debug, Default)]

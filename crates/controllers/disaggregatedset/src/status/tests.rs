@@ -2,21 +2,19 @@
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use lws_api::names::ds_annotation;
+use lws_fixtures::{NOW, annotated, parse_conditions};
+use lws_plan::Intent;
+use lws_plan::executor::Executor;
+use lws_plan::outcome::{ErrorKind, Failure};
+use lws_status::conditions::{RECONCILING, REPLICA_FAILURE, STALLED, find_true};
 use serde_json::{Value, json};
 
 use super::scaler::{scaler_status, selector};
 use super::*;
-use crate::controllers::disaggregatedset::children::DsChild;
-use crate::controllers::disaggregatedset::targets::{ScalingUnit, desired_roles};
-use crate::controllers::disaggregatedset::tests::fixture::{
-    child, ds_with, lws, patched, scaler, snapshot,
-};
-use crate::controllers::disaggregatedset::{plan, plan_status};
-use crate::plan::Intent;
-use crate::plan::executor::Executor;
-use crate::plan::outcome::{ErrorKind, Failure};
-use crate::status::conditions::{RECONCILING, REPLICA_FAILURE, STALLED, find_true};
-use crate::testing::{NOW, annotated, parse_conditions};
+use crate::children::DsChild;
+use crate::targets::{ScalingUnit, desired_roles};
+use crate::tests::fixture::{child, ds_with, lws, patched, scaler, snapshot};
+use crate::{plan, plan_status};
 
 /// The group counts in the status of a child.
 struct ChildCounts {
@@ -675,7 +673,7 @@ fn reports_why_a_child_or_scaler_cannot_be_created() {
         let mut executor = Executor::new(plan.plan.steps.clone());
         while let Some(request) = executor.next_request() {
             executor.handle_response(match request {
-                crate::plan::executor::Request::Create { .. } => Err(Failure {
+                lws_plan::executor::Request::Create { .. } => Err(Failure {
                     kind: ErrorKind::Rejected,
                     message: "exceeded quota".into(),
                     retry_after: None,

@@ -2,8 +2,7 @@
 //! cost while a scale-down overrides it.
 
 use lws_api::names::ds_annotation::ORIGINAL_DELETION_COST;
-
-use crate::model::Pod;
+use lws_model::Pod;
 
 /// The pod deletion cost that a leader had before a sub-role scale-down lowered it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

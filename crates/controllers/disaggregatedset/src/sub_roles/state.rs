@@ -8,11 +8,11 @@ use lws_api::names::{ds_annotation, ds_label};
 
 use super::counts::{SubRoleCounts, SubRoleCountsError};
 use super::saved_cost::SavedCost;
-use crate::controllers::disaggregatedset::children::DsChild;
-use crate::controllers::disaggregatedset::planner::{
+use crate::children::DsChild;
+use crate::planner::{
     LeaderOnlyReadyGroups, ReplicaCounts, SharedChild, SharedSubRole, SubRoleGroups,
 };
-use crate::controllers::disaggregatedset::readiness::{ChildGroup, Observation};
+use crate::readiness::{ChildGroup, Observation};
 
 /// Returns `spec.replicas` of `child` per sub-role, or `None` if the annotation is missing or
 /// invalid.
@@ -343,9 +343,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::controllers::disaggregatedset::tests::fixture::{
-        child, current_observation, labeled_group, with_readiness,
-    };
+    use crate::tests::fixture::{child, current_observation, labeled_group, with_readiness};
 
     fn with_sub_roles(annotations: Value) -> DsChild {
         let patch = json!({"metadata": {"annotations": annotations}, "spec": {"replicas": 3}});

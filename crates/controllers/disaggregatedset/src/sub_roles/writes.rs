@@ -1,18 +1,18 @@
 //! Turns sub-role changes into annotations on the child and labels on its pods.
 
 use lws_api::names::{annotation, ds_annotation, ds_label};
+use lws_model::{Kind, Pod, state};
+use lws_plan::batch::BATCH_SIZE;
+use lws_plan::metadata_patch::{Changes, MetadataPatch};
+use lws_plan::scheduling_gate::COST_WHILE_GATED;
+use lws_plan::{Intent, Purpose, Reason, Step};
 
 use super::counts::SubRoleCounts;
 use super::saved_cost::SavedCost;
 use super::state::SubRoleState;
 use super::sync::{ChildPatch, SyncStep};
-use crate::controllers::disaggregatedset::children::DsChild;
-use crate::controllers::disaggregatedset::readiness::{ChildGroup, Observation};
-use crate::model::{Kind, Pod, state};
-use crate::plan::batch::BATCH_SIZE;
-use crate::plan::metadata_patch::{Changes, MetadataPatch};
-use crate::plan::scheduling_gate::COST_WHILE_GATED;
-use crate::plan::{Intent, Purpose, Reason, Step};
+use crate::children::DsChild;
+use crate::readiness::{ChildGroup, Observation};
 
 /// The deletion cost of a leader that its ReplicaSet should remove first.
 const LOWEST_COST: &str = "-2147483648";
@@ -117,11 +117,10 @@ pub fn annotations(child: &DsChild, write: &ChildPatch) -> Changes {
 #[cfg(test)]
 mod tests {
 
+    use lws_fixtures::pod;
     use serde_json::{Value, json};
 
     use super::*;
-
-    use crate::testing::pod;
 
     const COST: &str = annotation::POD_DELETION_COST;
     const ORIGINAL: &str = ds_annotation::ORIGINAL_DELETION_COST;

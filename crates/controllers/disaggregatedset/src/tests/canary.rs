@@ -1,13 +1,13 @@
 //! A canary that stops a rollout, and the counts of slices in the status.
 
 use lws_api::names::ds_annotation::{CANARY_ADMITTED_REPLICAS, CANARY_STABLE};
+use lws_fixtures::{StepExt, annotated};
+use lws_model::Ds;
 use serde_json::{Value, json};
 
 use super::fixture::{ds_with, nginx, patched, snapshot};
 use super::reconcile::{HASH, Ready, children_at, planned, rolling, status_steps};
-use crate::controllers::disaggregatedset::DsSnapshot;
-use crate::model::Ds;
-use crate::testing::{StepExt, annotated};
+use crate::DsSnapshot;
 
 fn with_canary(percent: Value) -> Ds {
     let patch = json!({"spec": {"rolloutStrategy": {"canary": {"percent": percent}}}});

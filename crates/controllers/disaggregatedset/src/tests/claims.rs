@@ -3,19 +3,19 @@
 use std::sync::Arc;
 
 use lws_api::names::{annotation, ds_label};
+use lws_cache::Cache;
+use lws_fixtures::{
+    CacheExt, assert_requires_current, deletes_only_if_unchanged, format_steps, leader_claim,
+    owner, terminating,
+};
+use lws_model::{Capabilities, Kind};
+use lws_plan::{OnError, Reason, Step};
 use serde_json::{Value, json};
 
 use super::fixture::{child, nginx, patched};
 use super::reconcile::{HASH, Ready, checked_steps, rolling};
-use crate::cache::Cache;
-use crate::controllers::disaggregatedset::DsSnapshot;
-use crate::controllers::disaggregatedset::claims::DsClaims;
-use crate::model::{Capabilities, Kind};
-use crate::plan::{OnError, Reason, Step};
-use crate::testing::{
-    CacheExt, assert_requires_current, deletes_only_if_unchanged, format_steps, leader_claim,
-    owner, terminating,
-};
+use crate::DsSnapshot;
+use crate::claims::DsClaims;
 
 const DS: &str = "nginx-disagg";
 const DS_UID: &str = "nginx-disagg-uid";
@@ -276,8 +276,7 @@ fn obsolete_claim_without_the_annotation_is_reported() {
             kept_claim,
             ..Rollout::default()
         };
-        let planned =
-            crate::controllers::disaggregatedset::plan(&rollout.observe(), crate::testing::NOW);
+        let planned = crate::plan(&rollout.observe(), lws_fixtures::NOW);
         let mut events = planned.plan.events.iter();
         assert_eq!(events.any(|it| it.reason == "ClaimsKept"), is_reported);
     }

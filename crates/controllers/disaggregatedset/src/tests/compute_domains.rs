@@ -5,17 +5,17 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use lws_api::names::ds_annotation::{AUTO_COMPUTE_DOMAIN, COMPUTE_DOMAIN_REQUESTED, PAUSED};
 use lws_api::names::{GPU_RESOURCE, annotation};
+use lws_fixtures::StepExt;
+use lws_model::DomainSupport::{self, Disabled, Served};
+use lws_model::{ComputeDomain, Ds, Kind};
+use lws_resources::templates::ds_hash;
 use serde_json::{Value, json};
 
 use super::fixture::{built_child, ds_with, snapshot};
 use super::reconcile::planned;
-use crate::controllers::disaggregatedset::children::DsChild;
-use crate::controllers::disaggregatedset::revision::{history, undo_patch};
-use crate::controllers::disaggregatedset::{DsSnapshot, plan, resolve_target};
-use crate::model::DomainSupport::{self, Disabled, Served};
-use crate::model::{ComputeDomain, Ds, Kind};
-use crate::revision::ds_hash;
-use crate::testing::StepExt;
+use crate::children::DsChild;
+use crate::revision::{history, undo_patch};
+use crate::{DsSnapshot, plan, resolve_target};
 
 const ROLES: [&str; 3] = ["decode", "encode", "prefill"];
 

@@ -2,20 +2,20 @@
 
 use std::sync::Arc;
 
+use lws_cache::Cache;
+use lws_fixtures::{CacheExt, StepExt, at, leader_claim, node};
+use lws_model::unsupported::Unsupported;
+use lws_model::{Ds, Kind};
+use lws_plan::{Intent, Propagation, Reason};
+use lws_policies::capacity::{CapacityDemand, Pool};
+use lws_policies::disruption::budget::DisruptionBudgets;
 use serde_json::json;
 
 use super::fixture::{built_child, child, nginx, patched, scaler, snapshot, upstream_child};
 use super::reconcile::{HASH, Ready, planned, rolling, status_steps};
-use crate::cache::Cache;
-use crate::controllers::disaggregatedset::claims::DsClaims;
-use crate::controllers::disaggregatedset::readiness::Observation;
-use crate::controllers::disaggregatedset::{DsSnapshot, plan};
-use crate::model::unsupported::Unsupported;
-use crate::model::{Ds, Kind};
-use crate::plan::{Intent, Propagation, Reason};
-use crate::policies::capacity::{CapacityDemand, Pool};
-use crate::policies::disruption::budget::DisruptionBudgets;
-use crate::testing::{CacheExt, StepExt, at, leader_claim, node};
+use crate::claims::DsClaims;
+use crate::readiness::Observation;
+use crate::{DsSnapshot, plan};
 
 fn default_ds() -> Ds {
     nginx(json!({}), json!({}))

@@ -4,20 +4,19 @@
 use std::sync::Arc;
 
 use lws_api::names::{ds_annotation, ds_label};
+use lws_fixtures::{decode, disaggregated_set, pod, role_scaler};
+use lws_model::{CompactMap, Ds, Lws, Revision, RoleScaler};
+use lws_resources::child_lws::{ChildLimits, ChildLws, child_lws};
+use lws_resources::ds_revision::DsRevision;
 use serde_json::{Value, json};
 
-use crate::controllers::disaggregatedset::DsSnapshot;
-use crate::controllers::disaggregatedset::children::{DsChild, DsChildren};
-use crate::controllers::disaggregatedset::max_unavailable::MaxUnavailable;
-use crate::controllers::disaggregatedset::readiness::{ChildGroup, Observation};
-use crate::controllers::disaggregatedset::revision::TargetRevision;
-use crate::controllers::disaggregatedset::revision::history::{self, DsHistoryEntry};
-use crate::controllers::disaggregatedset::targets::{desired_roles, targets};
-
-use crate::model::{CompactMap, Ds, Lws, Revision, RoleScaler};
-use crate::resources::child_lws::{ChildLimits, ChildLws, child_lws};
-use crate::resources::ds_revision::DsRevision;
-use crate::testing::{self, decode, disaggregated_set, pod, role_scaler};
+use crate::DsSnapshot;
+use crate::children::{DsChild, DsChildren};
+use crate::max_unavailable::MaxUnavailable;
+use crate::readiness::{ChildGroup, Observation};
+use crate::revision::TargetRevision;
+use crate::revision::history::{self, DsHistoryEntry};
+use crate::targets::{desired_roles, targets};
 
 pub(crate) fn ds(name: &str, spec: Value) -> Ds {
     ds_with(name, spec, json!({}))
@@ -58,12 +57,12 @@ pub(crate) fn owned(list: Vec<DsChild>) -> DsChildren {
 
 /// Builds a LeaderWorkerSet with a merge patch.
 pub(crate) fn lws(name: &str, patch: Value) -> Arc<Lws> {
-    testing::lws(name).patch(patch).shared()
+    lws_fixtures::lws(name).patch(patch).shared()
 }
 
 /// Builds a minimal child with a merge patch.
 pub(crate) fn child(ds: &str, slice: u32, revision: &str, role: &str, patch: Value) -> DsChild {
-    let lws = testing::lws(&format!("{ds}-{slice}-{revision}-{role}"))
+    let lws = lws_fixtures::lws(&format!("{ds}-{slice}-{revision}-{role}"))
         .label(ds_label::NAME, ds)
         .label(ds_label::SLICE, slice)
         .label(ds_label::REVISION, revision)
@@ -245,8 +244,8 @@ pub(crate) fn labeled_group(child: &str, ordinal: u32, labels: &[&str]) -> Child
     });
     let mut pods = pods.collect::<Vec<_>>().into_iter();
     ChildGroup {
-        placement: crate::model::Placement::Placed,
-        group: crate::model::Group {
+        placement: lws_model::Placement::Placed,
+        group: lws_model::Group {
             leader: pods.next().expect("a leader"),
             workers: pods.collect(),
             is_ready: true,

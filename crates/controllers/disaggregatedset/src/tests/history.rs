@@ -4,6 +4,10 @@ use std::sync::Arc;
 
 use lws_api::names::{annotation, ds_annotation};
 use lws_api::packed::Packed;
+use lws_fixtures::{StepExt, format_steps};
+use lws_model::{Ds, Kind};
+use lws_plan::{Reason, Step};
+use lws_resources::templates::ds_hash::hash;
 use serde_json::{Value, json};
 
 use super::deletions::unknown;
@@ -11,14 +15,10 @@ use super::fixture::{
     built_child, nginx, patched, snapshot, stored_revision, upstream_child, with_template,
 };
 use super::reconcile::planned;
-use crate::controllers::disaggregatedset::DsSnapshot;
-use crate::controllers::disaggregatedset::children::DsChild;
-use crate::controllers::disaggregatedset::revision::history::{DsHistoryEntry, list};
-use crate::controllers::disaggregatedset::revision::{TargetRevision, undo_patch};
-use crate::model::{Ds, Kind};
-use crate::plan::{Reason, Step};
-use crate::revision::ds_hash::hash;
-use crate::testing::{StepExt, format_steps};
+use crate::DsSnapshot;
+use crate::children::DsChild;
+use crate::revision::history::{DsHistoryEntry, list};
+use crate::revision::{TargetRevision, undo_patch};
 
 /// Builds one version of a DisaggregatedSet. Versions differ in their group size.
 fn version(size: i32) -> Ds {

@@ -1,13 +1,13 @@
 //! Bounds on the size of a plan. One reconcile creates a limited number of children, however many
 //! slices the spec requests.
 
+use lws_fixtures::StepExt;
+use lws_plan::{Reason, Step};
 use serde_json::json;
 
 use super::fixture::{built_child, child, huge, lws, snapshot};
 use super::reconcile::{planned, status_steps};
-use crate::controllers::disaggregatedset::children::DsChild;
-use crate::plan::{Reason, Step};
-use crate::testing::StepExt;
+use crate::children::DsChild;
 
 fn created(steps: &[Step]) -> Vec<DsChild> {
     steps

@@ -3,22 +3,22 @@
 use std::sync::Arc;
 
 use lws_api::names::{ds_annotation, ds_label};
+use lws_cache::Cache;
+use lws_fixtures::{
+    CacheExt, NOW, StepExt, annotated, deletes_only_if_unchanged, format_steps, terminating,
+};
+use lws_model::Ds;
+use lws_plan::executor::Executor;
+use lws_plan::outcome::{ErrorKind, Failure, Outcome, StepResult};
+use lws_plan::{Intent, OnError, Reason, Step};
 use serde_json::{Value, json};
 
 use super::fixture::{
     built_child, child, current_observation, ds, ds_with, labeled_group, lws, nginx, patched,
     patched_scaler, scaler, snapshot, upstream_child, with_template,
 };
-use crate::cache::Cache;
-use crate::controllers::disaggregatedset::children::DsChild;
-use crate::controllers::disaggregatedset::{DsPlan, DsSnapshot, observe, plan, plan_status};
-use crate::model::Ds;
-use crate::plan::executor::Executor;
-use crate::plan::outcome::{ErrorKind, Failure, Outcome, StepResult};
-use crate::plan::{Intent, OnError, Reason, Step};
-use crate::testing::{
-    CacheExt, NOW, StepExt, annotated, deletes_only_if_unchanged, format_steps, terminating,
-};
+use crate::children::DsChild;
+use crate::{DsPlan, DsSnapshot, observe, plan, plan_status};
 
 /// The content hash of the unmodified `nginx` fixture, which the tests also use as the name of
 /// existing children. A new revision is named `69150551`.
@@ -267,7 +267,7 @@ fn children_without_a_slice_are_ignored_and_reported_once() {
 #[test]
 fn ignored_children_stay_unreported_while_the_spec_is_undecodable() {
     let mut ds = nginx(json!({}), json!({}));
-    ds.unsupported = crate::model::unsupported::Unsupported::undecodable("invalid type");
+    ds.unsupported = lws_model::unsupported::Unsupported::undecodable("invalid type");
     let mut observed = snapshot(ds, vec![]);
     observed.children.without_slice = vec!["nginx-disagg-69150551-decode".into()];
     let plan = planned(&observed);

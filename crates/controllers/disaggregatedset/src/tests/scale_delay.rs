@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lws_api::names::ds_annotation;
+use lws_fixtures::{StepExt, at};
+use lws_plan::Reason;
 use serde_json::{Value, json};
 
 use super::fixture::{child, scaler};
 use super::sub_roles::{count_annotations, current, sample_ds, sub_role_specs, with_groups};
-use crate::controllers::disaggregatedset::{DsPlan, DsSnapshot, ScaleDelays, plan};
-use crate::plan::Reason;
-use crate::testing::{StepExt, at};
+use crate::{DsPlan, DsSnapshot, ScaleDelays, plan};
 
 /// Builds a role whose External sub-roles `x` and `y` have these groups, by label.
 fn running(groups: &[&str]) -> DsSnapshot {

@@ -1,17 +1,17 @@
 //! The headless Services of children that are deleted while their pods run.
 
 use lws_api::names::label;
+use lws_cache::Cache;
+use lws_fixtures::{Builder, CacheExt, StepExt, format_steps, leader, terminating};
+use lws_model::{Ds, Kind, Service};
+use lws_plan::{OnError, Step};
+use lws_resources::service::shared_service;
 use serde_json::json;
 
 use super::fixture::{built_child, nginx, patched};
 use super::reconcile::{HASH, planned};
-use crate::cache::Cache;
-use crate::controllers::disaggregatedset::children::DsChild;
-use crate::controllers::disaggregatedset::observe;
-use crate::model::{Ds, Kind, Service};
-use crate::plan::{OnError, Step};
-use crate::resources::service::shared_service;
-use crate::testing::{Builder, CacheExt, StepExt, format_steps, leader, terminating};
+use crate::children::DsChild;
+use crate::observe;
 
 fn set() -> Ds {
     nginx(json!({}), json!({}))

@@ -19,7 +19,7 @@ use std::iter::zip;
 use lws_api::disaggregatedset::{ScaleDownPolicy, ScaleUpPolicy};
 
 pub use self::children::{sub_role_child, sub_role_counts};
-use crate::controllers::disaggregatedset::planner::{
+use crate::planner::{
     ReplicaCounts, ReplicaStep, RoleState, RolloutDecision, SliceRollout, StepKind, decide,
     deferred_replicas,
 };

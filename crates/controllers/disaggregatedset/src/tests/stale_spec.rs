@@ -3,16 +3,16 @@
 use std::sync::Arc;
 
 use lws_api::names::{annotation, ds_annotation, ds_label};
+use lws_cache::Cache;
+use lws_fixtures::{CacheExt, annotated, assert_requires_current, executed, leader_claim};
+use lws_model::{Ds, Kind};
+use lws_plan::Reason;
 use serde_json::json;
 
 use super::fixture::{built_child, nginx, patched, scaler, snapshot, with_template};
 use super::reconcile::{HASH, Ready, checked_steps, children_at, external, rolling};
-use crate::cache::Cache;
-use crate::controllers::disaggregatedset::DsSnapshot;
-use crate::controllers::disaggregatedset::claims::DsClaims;
-use crate::model::{Ds, Kind};
-use crate::plan::Reason;
-use crate::testing::{CacheExt, annotated, assert_requires_current, executed, leader_claim};
+use crate::DsSnapshot;
+use crate::claims::DsClaims;
 
 fn cached() -> Ds {
     nginx(json!({}), json!({}))

@@ -4,19 +4,19 @@
 use std::sync::Arc;
 
 use lws_api::names::ds_annotation;
+use lws_fixtures::evictions::{cluster, with_surge_eviction};
+use lws_fixtures::{StepExt, at, format_steps, leader};
+use lws_model::Ds;
+use lws_plan::outcome::Outcome;
+use lws_policies::disruption::surge_evictions::SurgeEvictions;
 use serde_json::{Value, json};
 
 use super::fixture::{
     built_child, current_observation, ds_with, labeled_group, nginx, patched, snapshot,
 };
 use super::reconcile::{Ready, planned, rolling, status_steps};
-use crate::controllers::disaggregatedset::revision::{history, undo_patch};
-use crate::controllers::disaggregatedset::{DsSnapshot, plan, plan_status};
-use crate::model::Ds;
-use crate::plan::outcome::Outcome;
-use crate::policies::disruption::surge_evictions::SurgeEvictions;
-use crate::policies::disruption::surge_evictions::tests::{cluster, with_surge_eviction};
-use crate::testing::{StepExt, at, format_steps, leader};
+use crate::revision::{history, undo_patch};
+use crate::{DsSnapshot, plan, plan_status};
 
 /// Builds the `nginx` fixture with a merge patch.
 fn nginx_with(patch: Value) -> Ds {

@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use lws_api::names::{ds_annotation, ds_label};
+use lws_fixtures::{NOW, StepExt, assert_requires_current, format_steps, parse_sub_roles};
+use lws_model::{Ds, Kind};
+use lws_plan::{Intent, OnError, Reason};
 use serde_json::{Value, json};
 
 use super::fixture::{child, current_observation, ds, labeled_group, patched, scaler, snapshot};
 use super::reconcile::{checked_steps, planned, reasons, status_steps};
-use crate::controllers::disaggregatedset::children::DsChild;
-use crate::controllers::disaggregatedset::{DsPlan, DsSnapshot};
-use crate::model::{Ds, Kind};
-use crate::plan::{Intent, OnError, Reason};
-use crate::testing::{NOW, StepExt, assert_requires_current, format_steps, parse_sub_roles};
+use crate::children::DsChild;
+use crate::{DsPlan, DsSnapshot};
 
 /// Builds a DisaggregatedSet with one role and these sub-roles, which may be null.
 pub(super) fn sample_ds(sub_roles: Value, patch: Value) -> Ds {

@@ -4,20 +4,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lws_api::names::ds_annotation;
+use lws_fixtures::{StepExt, at};
+use lws_model::Timers;
+use lws_model::{Ds, Phase, Placement};
+use lws_plan::outcome::Outcome;
+use lws_plan::{Reason, Step};
+use lws_policies::capacity::{CapacityDemand, Pool};
+use lws_status::conditions::find_true;
 use serde_json::{Value, json};
 
 use super::fixture::{built_child, labeled_group, nginx, patched, snapshot};
 use super::reconcile::{HASH, Ready, planned, rolling};
-use crate::controllers::disaggregatedset::readiness::ChildGroup;
-use crate::controllers::disaggregatedset::timing::awaits_min_ready;
-use crate::controllers::disaggregatedset::{DsSnapshot, plan, plan_status};
-use crate::model::Timers;
-use crate::model::{Ds, Phase, Placement};
-use crate::plan::outcome::Outcome;
-use crate::plan::{Reason, Step};
-use crate::policies::capacity::{CapacityDemand, Pool};
-use crate::status::conditions::find_true;
-use crate::testing::{StepExt, at};
+use crate::readiness::ChildGroup;
+use crate::timing::awaits_min_ready;
+use crate::{DsSnapshot, plan, plan_status};
 
 /// The groups in the status of a child.
 #[derive(Clone, Copy)]
@@ -108,8 +108,8 @@ fn retirement_waits_for_min_ready_seconds() {
 fn retirement_exceeds_max_unavailable_once_pods_are_unschedulable_for_a_minute() {
     let ds = nginx(json!({"replicas": 3}), json!({"replicas": 3}));
     let mut observed = rolling(&ds, [Ready { old: 2, new: 2 }, Ready { old: 2, new: 2 }]);
-    let mut cache = crate::cache::Cache::default();
-    crate::testing::CacheExt::put(&mut cache, crate::testing::node("in-pool"));
+    let mut cache = lws_cache::Cache::default();
+    lws_fixtures::CacheExt::put(&mut cache, lws_fixtures::node("in-pool"));
     let pool = Pool::of(&observed.children.list[0].lws, &cache);
     for (name, observation) in &mut observed.observations {
         let observation = observation.as_mut().unwrap();
@@ -145,7 +145,7 @@ fn with_queued_prefill(decode: Value) -> DsSnapshot {
     let mut observed = rolling(&ds, [Ready { old: 1, new: 1 }, Ready { old: 1, new: 1 }]);
     let group = prefill_group(&mut observed, true);
     (group.group.is_ready, group.placement) = (false, Placement::Queued);
-    group.group.leader = crate::testing::pod("new").created_at(at(0)).shared();
+    group.group.leader = lws_fixtures::pod("new").created_at(at(0)).shared();
     observed
 }
 
@@ -177,7 +177,7 @@ fn group_that_another_role_needs_stays_until_it_has_been_unready_for_a_minute() 
     assert!(status.contains("maxUnavailable of decode to 1"), "{status}");
 
     let unready = json!({"type": "Ready", "status": "False", "lastTransitionTime": at(600)});
-    let leader = crate::testing::pod("old").created_at(at(0));
+    let leader = lws_fixtures::pod("old").created_at(at(0));
     let group = prefill_group(&mut observed, false);
     (group.group.is_ready, group.group.leader) = (false, leader.condition(unready).shared());
     assert!(!retires_at(&observed, 659));
@@ -213,7 +213,7 @@ fn capacity_is_freed_although_a_role_on_other_nodes_waits_for_the_unscheduled_on
                     (group.group.is_ready, group.placement) = (false, Placement::Unschedulable);
                 }
             }
-            observation.pool = crate::policies::capacity::Pool::of(&child.lws, &Default::default());
+            observation.pool = lws_policies::capacity::Pool::of(&child.lws, &Default::default());
         }
         let retires = retires_at(&observed, 60);
         assert_eq!(

@@ -1,15 +1,15 @@
 //! The children of upstream v0.9, which had no slices.
 
 use lws_api::names::{ds_annotation, ds_label};
+use lws_fixtures::{annotated, format_steps, owner, step_reasons};
+use lws_model::Ds;
+use lws_plan::Reason;
 use serde_json::json;
 
 use super::fixture::{lws, nginx, patched, snapshot, with_template};
 use super::reconcile::{HASH, planned};
-use crate::controllers::disaggregatedset::children::DsChild;
-use crate::controllers::disaggregatedset::revision::original_role;
-use crate::model::Ds;
-use crate::plan::Reason;
-use crate::testing::{annotated, format_steps, owner, step_reasons};
+use crate::children::DsChild;
+use crate::revision::original_role;
 
 const REVISION: &str = "59e828fe";
 

@@ -6,17 +6,17 @@
 
 use lws_api::names::ds_annotation;
 use lws_api::packed::Packed;
+use lws_model::state;
+use lws_plan::batch::CreateBatch;
+use lws_resources::child_lws::{self, ChildLws};
 use serde_json::Value;
 
 use super::limits::{resolve_limits, saturating_u32};
 use super::new_child::claim_slice_domain;
-use crate::controllers::disaggregatedset::children::DsChild;
-use crate::controllers::disaggregatedset::revision::original_role;
-use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
-use crate::controllers::disaggregatedset::sub_roles;
-use crate::model::state;
-use crate::plan::batch::CreateBatch;
-use crate::resources::child_lws::{self, ChildLws};
+use crate::children::DsChild;
+use crate::revision::original_role;
+use crate::snapshot::DsSnapshot;
+use crate::sub_roles;
 
 /// A child of an old revision that is to be created.
 pub(crate) struct ChildCopy {

@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
+use lws_model::Lws;
+use lws_plan::batch::CreateBatch;
+use lws_resources::child_lws;
+
 use super::new_child::NewChild;
 use super::template_check::DsTemplateCheck;
-use crate::controllers::disaggregatedset::slice::{self, DeferredCreations, Slice};
-use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
-use crate::model::Lws;
-use crate::plan::batch::CreateBatch;
-use crate::resources::child_lws;
+use crate::slice::{self, DeferredCreations, Slice};
+use crate::snapshot::DsSnapshot;
 
 /// The missing children of one slice, in the order of the spec's roles.
 #[derive(Default)]

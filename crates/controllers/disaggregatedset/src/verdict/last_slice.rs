@@ -1,12 +1,13 @@
 //! Keeps a lower `spec.slices` from stopping the last slice that serves without need.
 
+use lws_model::{Placement, Timers};
+
 use super::slices::has_lasted;
-use crate::controllers::disaggregatedset::children::DsChild;
-use crate::controllers::disaggregatedset::readiness::{ChildGroup, Observation};
-use crate::controllers::disaggregatedset::replicas::{by_revision, serving_children};
-use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
-use crate::controllers::disaggregatedset::targets::DesiredRole;
-use crate::model::{Placement, Timers};
+use crate::children::DsChild;
+use crate::readiness::{ChildGroup, Observation};
+use crate::replicas::{by_revision, serving_children};
+use crate::snapshot::DsSnapshot;
+use crate::targets::DesiredRole;
 
 /// Returns the slice at or above `spec.slices` that must stay, because no desired slice serves yet.
 /// Returns `None` if every desired slice needs the capacity of that slice.

@@ -1,10 +1,10 @@
 //! Resolves the rollout limits that are written to a child.
 
 use lws_api::disaggregatedset::Role;
+use lws_resources::child_lws::ChildLimits;
 
-use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
-use crate::controllers::disaggregatedset::targets::{RoleLimits, RoleTarget};
-use crate::resources::child_lws::ChildLimits;
+use crate::snapshot::DsSnapshot;
+use crate::targets::{RoleLimits, RoleTarget};
 
 /// Returns a role of the spec and its desired replicas.
 pub(crate) fn role_and_replicas<'a>(

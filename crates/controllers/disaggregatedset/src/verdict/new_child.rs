@@ -1,15 +1,15 @@
 //! Builds the object for a missing child.
 
+use lws_model::ComputeDomain;
+use lws_resources::child_lws::{self, ChildLws};
+use lws_resources::compute_domain::add_claim;
+use lws_resources::templates::ds_hash::templates;
 use serde_json::Value;
 
 use super::limits::{resolve_limits, role_and_replicas, saturating_u32};
-use crate::controllers::disaggregatedset::slice::MissingChild;
-use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
-use crate::controllers::disaggregatedset::targets::RoleTarget;
-use crate::model::ComputeDomain;
-use crate::resources::child_lws::{self, ChildLws};
-use crate::resources::compute_domain::add_claim;
-use crate::revision::ds_hash::templates;
+use crate::slice::MissingChild;
+use crate::snapshot::DsSnapshot;
+use crate::targets::RoleTarget;
 
 /// A child LeaderWorkerSet to create, whose name is not in use.
 pub(crate) struct NewChild<'a> {

@@ -2,12 +2,12 @@
 //! with `--cascade=orphan`.
 
 use lws_api::names::ds_label;
+use lws_model::{Creator, RoleScaler};
+use lws_resources::{child_lws, role_scaler};
 
-use crate::controllers::disaggregatedset::children::DsChild;
-use crate::controllers::disaggregatedset::scalers::scaling_unit;
-use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
-use crate::model::{Creator, RoleScaler};
-use crate::resources::{child_lws, role_scaler};
+use crate::children::DsChild;
+use crate::scalers::scaling_unit;
+use crate::snapshot::DsSnapshot;
 
 /// The ownerless children and scalers that the DisaggregatedSet should adopt. Anyone can set a
 /// label, so an object qualifies only if it also has the name that this controller would give it.

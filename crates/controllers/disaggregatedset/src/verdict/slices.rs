@@ -6,32 +6,30 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
+use lws_model::Timers;
+use lws_model::recovery::ROLLOUT_TOLERANCE;
+use lws_model::{Placement, Pod};
+use lws_plan::batch::CreateBatch;
+use lws_policies::capacity::{GroupRequests, completes, follows_failure_of};
+use lws_resources::requests::Requests;
+use lws_status::message::{LAST_SLICE_REMEDY, NO_NODE_REMEDY};
 use serde_json::json;
 
 use super::copies::{self, ChildCopy};
 use super::creations::SliceCreations;
 use super::template_check::DsTemplateCheck;
-use crate::controllers::disaggregatedset::children::DsChild;
-use crate::controllers::disaggregatedset::max_unavailable::MaxUnavailable;
-use crate::controllers::disaggregatedset::planner::{LeaderOnlyReadyGroups, ReplicaCounts};
-use crate::controllers::disaggregatedset::readiness::{ChildGroup, Observation};
-use crate::controllers::disaggregatedset::slice::{
+use crate::children::DsChild;
+use crate::max_unavailable::MaxUnavailable;
+use crate::planner::{LeaderOnlyReadyGroups, ReplicaCounts};
+use crate::readiness::{ChildGroup, Observation};
+use crate::slice::{
     self, ChildSummary, Slice, SliceConcurrency, SliceError, SlicePacing, SlicePlan, SliceStop,
     SliceVerdict,
 };
-use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
-use crate::controllers::disaggregatedset::sub_roles::{SubRoleCountsError, SubRoleState};
-use crate::controllers::disaggregatedset::targets::RoleTarget;
-use crate::controllers::disaggregatedset::timing::{
-    awaits_min_ready, is_past_deadline, slice_awaits_min_ready,
-};
-use crate::model::Timers;
-use crate::model::recovery::ROLLOUT_TOLERANCE;
-use crate::model::{Placement, Pod};
-use crate::plan::batch::CreateBatch;
-use crate::policies::capacity::{GroupRequests, completes, follows_failure_of};
-use crate::resources::requests::Requests;
-use crate::status::message::{LAST_SLICE_REMEDY, NO_NODE_REMEDY};
+use crate::snapshot::DsSnapshot;
+use crate::sub_roles::{SubRoleCountsError, SubRoleState};
+use crate::targets::RoleTarget;
+use crate::timing::{awaits_min_ready, is_past_deadline, slice_awaits_min_ready};
 
 /// The decision for one slice in this reconcile.
 pub(crate) struct SliceDecision<'a> {

@@ -3,9 +3,10 @@
 //! It does so by not creating the new LeaderWorkerSets. That protects the old groups, because a
 //! rollout removes none until all new LeaderWorkerSets exist.
 
+use lws_status::template_check::{self, Rejection};
+
 use super::new_child::NewChild;
-use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
-use crate::status::template_check::{self, Rejection};
+use crate::snapshot::DsSnapshot;
 
 /// Whether to dry-run the new revision's templates before creating its LeaderWorkerSets.
 pub(crate) enum DsTemplateCheck {

@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
+use lws_model::{Ds, Kind, Target};
+use lws_plan::events::Event;
+use lws_plan::ownership::{ExpectedController, check_owner};
+use lws_plan::{Intent, OnAlreadyExists, Plan, Step};
 use serde_json::Value;
 
-use crate::controllers::disaggregatedset::output::DsPlan;
-use crate::controllers::disaggregatedset::scalers::Scalers;
-use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
-use crate::model::{Ds, Kind, Target};
-use crate::plan::events::Event;
-use crate::plan::ownership::{ExpectedController, check_owner};
-use crate::plan::{Intent, OnAlreadyExists, Plan, Step};
+use crate::output::DsPlan;
+use crate::scalers::Scalers;
+use crate::snapshot::DsSnapshot;
 
 /// The writes, events and errors of one reconcile, in the order in which they are added.
 pub(crate) struct DsWrites<'a> {

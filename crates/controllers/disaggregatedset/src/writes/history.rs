@@ -3,16 +3,16 @@
 use std::collections::BTreeSet;
 
 use lws_api::names::annotation::CHANGE_CAUSE;
+use lws_model::{Kind, Meta, Revision, state};
+use lws_plan::batch::BATCH_SIZE;
+use lws_plan::ownership::{adopt, check_owner, controller_reference};
+use lws_plan::{OnError, Purpose, Reason, Step};
+use lws_resources::ds_revision::{self, DsRevision};
+use lws_status::history::{delete, obsolete, promote};
 
 use super::builder::{DsWrites, create_owned};
-use crate::controllers::disaggregatedset::events;
-use crate::controllers::disaggregatedset::revision::history::{DsHistoryEntry, entries};
-use crate::model::{Kind, Meta, Revision, state};
-use crate::plan::batch::BATCH_SIZE;
-use crate::plan::ownership::{adopt, check_owner, controller_reference};
-use crate::plan::{OnError, Purpose, Reason, Step};
-use crate::resources::ds_revision::{self, DsRevision};
-use crate::status::history::{delete, obsolete, promote};
+use crate::events;
+use crate::revision::history::{DsHistoryEntry, entries};
 
 impl<'a> DsWrites<'a> {
     /// Adds the writes that bring the ControllerRevisions up to date. If one fails, the others

@@ -5,15 +5,15 @@ use lws_api::disaggregatedset::Role;
 use lws_api::leaderworkerset::{
     GroupIdentity, LeaderWorkerSetSpec, LeaderWorkerTemplate, RestartBackoff,
 };
+use lws_resources::child_lws::limits_patch;
+use lws_resources::{int32, to_json};
 use serde_json::{Map, Value, json};
 
-use crate::controllers::disaggregatedset::canary;
-use crate::controllers::disaggregatedset::children::DsChild;
-use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
-use crate::controllers::disaggregatedset::targets::RoleTarget;
-use crate::controllers::disaggregatedset::verdict::{resolve_limits, role_and_replicas};
-use crate::resources::child_lws::limits_patch;
-use crate::resources::{int32, to_json};
+use crate::canary;
+use crate::children::DsChild;
+use crate::snapshot::DsSnapshot;
+use crate::targets::RoleTarget;
+use crate::verdict::{resolve_limits, role_and_replicas};
 
 /// Returns the merge patches that update the fields of `child` that need no rollout. Old revisions
 /// get them too, because their groups serve until the rollout ends.

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
+use lws_model::Kind;
+use lws_plan::events::Event;
+use lws_plan::{Intent, OnError, Purpose, Reason, Step};
 use serde_json::{Value, json};
 
-use crate::controllers::disaggregatedset::children::DsChild;
-use crate::model::Kind;
-use crate::plan::events::Event;
-use crate::plan::{Intent, OnError, Purpose, Reason, Step};
+use crate::children::DsChild;
 
 /// Pending patches, in the order in which the children were first changed.
 #[derive(Default)]

@@ -7,28 +7,28 @@ use std::time::Duration;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use lws_api::leaderworkerset::{LeaderWorkerSetSpec, PodTerminationPolicy};
 use lws_api::names::ds_annotation;
+use lws_model::{Kind, Lws, Target, state};
+use lws_plan::events::Event;
+use lws_plan::metadata_patch::MetadataPatch;
+use lws_plan::ownership::check_owner;
+use lws_plan::{Intent, OnError, PlanError, Precondition, Propagation, Purpose, Reason, Step};
+use lws_resources::child_lws::limits_patch;
+use lws_resources::{int32, spec_patch};
+use lws_status::template_check;
 use serde_json::Value;
 
 use super::builder::{DsWrites, StaleSpecRisk, create_owned};
 use super::in_place;
 use super::patches::PendingPatches;
-use crate::controllers::disaggregatedset::children::DsChild;
-use crate::controllers::disaggregatedset::claims;
-use crate::controllers::disaggregatedset::events;
-use crate::controllers::disaggregatedset::slice::{Scale, SliceAction, SliceEvent, SliceVerdict};
-use crate::controllers::disaggregatedset::sub_roles::{self, SyncStep};
-use crate::controllers::disaggregatedset::targets::RoleTarget;
-use crate::controllers::disaggregatedset::verdict::{
+use crate::children::DsChild;
+use crate::claims;
+use crate::events;
+use crate::slice::{Scale, SliceAction, SliceEvent, SliceVerdict};
+use crate::sub_roles::{self, SyncStep};
+use crate::targets::RoleTarget;
+use crate::verdict::{
     DsTemplateCheck, SliceDecision, resolve_limits, role_and_replicas, saturating_u32,
 };
-use crate::model::{Kind, Lws, Target, state};
-use crate::plan::events::Event;
-use crate::plan::metadata_patch::MetadataPatch;
-use crate::plan::ownership::check_owner;
-use crate::plan::{Intent, OnError, PlanError, Precondition, Propagation, Purpose, Reason, Step};
-use crate::resources::child_lws::limits_patch;
-use crate::resources::{int32, spec_patch};
-use crate::status::template_check;
 
 /// The retry delay if another object already has the name that a child needs.
 const CONFLICT_RETRY: Duration = Duration::from_secs(30);

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use crate::controllers::group::context::GroupContext;
-use crate::model::Pod;
-use crate::model::membership::is_group_name;
-use crate::plan::events::Event;
-use crate::plan::{Plan, PlanError};
+use lws_model::Pod;
+use lws_model::membership::is_group_name;
+use lws_plan::events::Event;
+use lws_plan::{Plan, PlanError};
+
+use crate::context::GroupContext;
 
 /// The retry interval after a name conflict. The deletion of the other object may not trigger a
 /// reconcile.
@@ -14,7 +15,7 @@ const CONFLICT_RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Why a group's Service or worker StatefulSet cannot be created yet. Each variant is reported
 /// differently.
-pub(in crate::controllers::group) enum Obstacle {
+pub(crate) enum Obstacle {
     /// A routine wait that is not reported. A watch event or a timer triggers the next attempt.
     Pending,
     /// A wait that is reported to the user with this event.
@@ -37,7 +38,7 @@ impl Obstacle {
 
     /// Reports the obstacle by adding an event, an error or both to `plan`. `Pending` is not
     /// reported.
-    pub(in crate::controllers::group) fn report(self, plan: &mut Plan) {
+    pub(crate) fn report(self, plan: &mut Plan) {
         match self {
             Self::Pending => {}
             Self::Event(event) => plan.events.push(*event),

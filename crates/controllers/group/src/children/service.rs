@@ -3,18 +3,18 @@
 use std::time::Duration;
 
 use lws_api::leaderworkerset::SubdomainPolicy;
+use lws_model::Timers;
+use lws_model::{Kind, Service, Target};
+use lws_plan::events::{Action, Event};
+use lws_plan::ownership::{Ownership, classify};
+use lws_plan::{Intent, OnAlreadyExists, Reason, Step};
+use lws_resources::service::{
+    SERVICE_UNUSABLE, explain_unusable, repair, replica_selector, replica_service,
+};
 use serde_json::Value;
 
 use super::obstacle::{Obstacle, check_child_name};
-use crate::controllers::group::context::GroupContext;
-use crate::model::Timers;
-use crate::model::{Kind, Service, Target};
-use crate::plan::events::{Action, Event};
-use crate::plan::ownership::{Ownership, classify};
-use crate::plan::{Intent, OnAlreadyExists, Reason, Step};
-use crate::resources::service::{
-    SERVICE_UNUSABLE, explain_unusable, repair, replica_selector, replica_service,
-};
+use crate::context::GroupContext;
 
 /// A write that the group's Service needs.
 pub(super) enum ServiceWrite<'a> {

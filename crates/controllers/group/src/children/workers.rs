@@ -4,23 +4,23 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use lws_api::names::annotation;
+use lws_model::Timers;
+use lws_model::{GroupView, Kind, ObjectKey, Pod, StatefulSet, Target, state};
+use lws_plan::events::{Action, Event};
+use lws_plan::ownership::{Ownership, classify};
+use lws_plan::{Intent, OnAlreadyExists, PlanError, Reason, Step};
+use lws_resources::affinity::leader_topology;
+use lws_resources::worker_sts::{WorkerSts, worker_sts, worker_sts_name};
 
 use super::obstacle::{Obstacle, check_child_name};
-use crate::controllers::group::context::GroupContext;
-use crate::model::Timers;
-use crate::model::{GroupView, Kind, ObjectKey, Pod, StatefulSet, Target, state};
-use crate::plan::events::{Action, Event};
-use crate::plan::ownership::{Ownership, classify};
-use crate::plan::{Intent, OnAlreadyExists, PlanError, Reason, Step};
-use crate::resources::affinity::leader_topology;
-use crate::resources::worker_sts::{WorkerSts, worker_sts, worker_sts_name};
+use crate::context::GroupContext;
 
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The maximum delay before a repeatedly deleted worker StatefulSet is recreated.
 const MAX_RECREATE_DELAY: Duration = Duration::from_secs(300);
 
 /// The state of a group's worker StatefulSet.
-pub(in crate::controllers::group) enum Workers {
+pub(crate) enum Workers {
     /// The workers must wait for the Service, a PodGroup or the removal of the leader's scheduling
     /// gate.
     Unprepared(Obstacle),
@@ -37,7 +37,7 @@ pub(in crate::controllers::group) enum Workers {
 }
 
 /// The nodes that have the same value of a topology label as the leader's node, such as its rack.
-pub(in crate::controllers::group) struct TopologyDomain {
+pub(crate) struct TopologyDomain {
     key: String,
     value: String,
 }

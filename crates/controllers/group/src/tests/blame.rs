@@ -1,12 +1,12 @@
 //! Tests of the failures that count against nodes. Group 0 runs on the nodes `a`, `b` and `c`.
 
 use lws_api::capacity::NodeFailure;
+use lws_fixtures::{CacheExt, StepExt, key, merged, node, step_reasons};
+use lws_model::Kind;
+use lws_plan::{OnError, Reason};
 use serde_json::{Value, json};
 
 use super::fixture::{Fixture, REVISION, restarted, time};
-use crate::model::Kind;
-use crate::plan::{OnError, Reason};
-use crate::testing::{CacheExt, StepExt, key, merged, node, step_reasons};
 
 const PODS: [&str; 3] = ["x-0", "x-0-1", "x-0-2"];
 

@@ -3,10 +3,10 @@
 //! In the [fixture](super::fixture), LeaderWorkerSet `x` has revision `r`. Its group 0 is leader
 //! `x-0` with workers `x-0-1` and `x-0-2`. They run on node `n`.
 
+use lws_model::{FailureKind, Kind, PodFailureCause};
 use serde_json::{Value, json};
 
 use super::fixture::{restarted, running_group, time};
-use crate::model::{FailureKind, Kind, PodFailureCause};
 
 /// Fails worker `x-0-1` with this status, and returns the cause as event text and as data.
 fn cause(status: Value, deleted: bool) -> (String, PodFailureCause) {

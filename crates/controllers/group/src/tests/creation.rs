@@ -4,14 +4,14 @@
 //! `x-0` with workers `x-0-1` and `x-0-2`. The n-th pod created has the UID `<name>#<n>`.
 
 use lws_api::names::{annotation, label};
+use lws_fixtures::{CacheExt, key, node, owner};
+use lws_model::Kind;
+use lws_plan::{Intent, OnAlreadyExists};
 use serde_json::{Value, json};
 
 use super::fixture::{
     Fixture, Reconciled, assert_blocked, assert_no_op, assert_waits, running_group, time,
 };
-use crate::model::Kind;
-use crate::plan::{Intent, OnAlreadyExists};
-use crate::testing::{CacheExt, key, node, owner};
 
 /// Builds a LeaderWorkerSet whose only pod is the leader of group 0.
 fn with_leader(spec: Value) -> Fixture {
@@ -468,7 +468,7 @@ fn existing_worker_sts_is_found_by_the_hostname() {
 #[test]
 fn group_without_pods_has_no_snapshot() {
     assert_eq!(
-        crate::controllers::group::observe(&key("x-0"), &Fixture::new(json!({})).cache),
+        crate::observe(&key("x-0"), &Fixture::new(json!({})).cache),
         None
     );
 }

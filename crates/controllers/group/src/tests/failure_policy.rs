@@ -6,6 +6,9 @@
 
 use lws_api::failure::FailureAction::{self, *};
 use lws_api::names::annotation;
+use lws_fixtures::owner;
+use lws_model::{EVICTED, FailureKind, Kind};
+use lws_plan::{Intent, OnError, Reason, RecordedFailure};
 use serde_json::{Value, json};
 
 use super::fixture::{
@@ -14,10 +17,7 @@ use super::fixture::{
 };
 use super::hash::{HOST, LEADER, serving};
 use super::node_loss::{one_pod_per_node, set_node};
-use crate::controllers::group::failure::PodFailure;
-use crate::model::{EVICTED, FailureKind, Kind};
-use crate::plan::{Intent, OnError, Reason, RecordedFailure};
-use crate::testing::owner;
+use crate::failure::PodFailure;
 
 const PODS: [&str; 3] = ["x-0", "x-0-1", "x-0-2"];
 

@@ -4,10 +4,10 @@
 //! `x-0` with workers `x-0-1` and `x-0-2`. Restart counts are keyed by `<revision>/<group index>`.
 
 use lws_api::names::annotation;
+use lws_model::Kind;
 use serde_json::{Value, json};
 
 use super::fixture::{COUNT_AND_DELETE, Fixture, assert_no_op, assert_waits};
-use crate::model::Kind;
 
 fn with_template(template: Value) -> Fixture {
     Fixture::new(json!({"leaderWorkerTemplate": template}))

@@ -5,15 +5,15 @@
 //! names, `after_start` is the restart policy `RecreateGroupAfterStart`.
 
 use lws_api::names::{EXHAUSTED_FINALIZER, annotation, label};
+use lws_fixtures::{CacheExt, owner};
+use lws_model::{Kind, Uid};
+use lws_plan::Reason;
+use lws_resources::service::replica_service;
 use serde_json::{Value, json};
 
 use super::fixture::{
     Fixture, Reconciled, assert_no_op, assert_waits, restarted, running_group, time,
 };
-use crate::model::{Kind, Uid};
-use crate::plan::Reason;
-use crate::resources::service::replica_service;
-use crate::testing::{CacheExt, owner};
 
 fn policy(policy: &str) -> Value {
     json!({"leaderWorkerTemplate": {"restartPolicy": policy}})
@@ -294,7 +294,7 @@ fn policy_none_ignores_failures() {
 fn unknown_restart_policy_recreates_no_group() {
     let mut fixture = Fixture::running(policy("Future"));
     let mut lws = (*fixture.snapshot("x-0").lws.unwrap()).clone();
-    lws.unsupported = crate::model::unsupported::Unsupported::find(&policy("Future"), &lws.spec);
+    lws.unsupported = lws_model::unsupported::Unsupported::find(&policy("Future"), &lws.spec);
     lws.meta.resource_version = "1000".into();
     fixture.cache.put(lws);
     fixture.restart("x-0-2");

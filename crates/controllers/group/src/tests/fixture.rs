@@ -2,24 +2,24 @@
 //!
 //! Planned writes are copied back into the objects, so that a test can inspect them and plan again.
 //! The writes never fail. Conflicts, stale caches and the Kubernetes controllers are tested in the
-//! simulator (`crates/sim`).
+//! simulator (`testing/sim`).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use jiff::Timestamp;
 use lws_api::names::{EXHAUSTED_FINALIZER, annotation, label};
+use lws_cache::Cache;
+use lws_fixtures::{
+    Builder, Cached, controller_revision, format_step, key, leader, leader_sts, lws, worker,
+    worker_sts,
+};
+use lws_model::unsupported::Unsupported;
+use lws_model::{Kind, Pod};
+use lws_plan::{Intent, Propagation, Reason, Step};
 use serde_json::{Value, json};
 
-use crate::cache::Cache;
-use crate::controllers::group::{GroupPlan, GroupSnapshot, observe, plan};
-use crate::model::unsupported::Unsupported;
-use crate::model::{Kind, Pod};
-use crate::plan::{Intent, Propagation, Reason, Step};
-use crate::testing::{
-    Builder, CacheExt, Cached, controller_revision, format_step, key, leader, leader_sts, lws,
-    worker, worker_sts,
-};
+use crate::{GroupPlan, GroupSnapshot, observe, plan};
 
 /// The Unix time of second 0.
 const START: i64 = 1_800_000_000;
@@ -143,7 +143,7 @@ impl Fixture {
     pub fn add_revision(&mut self, revision: &str, number: i64) {
         let spec = self.object(Kind::LeaderWorkerSet, "x").unwrap()["spec"].clone();
         let spec = serde_json::from_value(spec).unwrap();
-        let data = crate::resources::revision::revision_data(&spec);
+        let data = lws_resources::revision::revision_data(&spec);
         self.add(
             controller_revision(&format!("x-{revision}-{number}"), number)
                 .uid(&format!("revision-{revision}"))
@@ -308,7 +308,7 @@ impl Fixture {
         }
         let name = object["metadata"]["name"].as_str().unwrap().to_owned();
         self.objects.insert((kind, name), object.clone());
-        self.cache.put_json(kind, object);
+        lws_fixtures::put_json(&mut self.cache, kind, object);
     }
 
     /// Merges `patch` into an object.
@@ -339,7 +339,7 @@ impl Fixture {
 
     pub fn remove(&mut self, kind: Kind, name: &str) {
         if let Some(object) = self.objects.remove(&(kind, name.to_owned())) {
-            self.cache.delete_json(kind, object);
+            lws_fixtures::delete_json(&mut self.cache, kind, object);
         }
     }
 

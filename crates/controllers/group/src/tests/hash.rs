@@ -5,15 +5,15 @@
 //! Workers are named `<leader hostname>-<ordinal>`.
 
 use lws_api::names::{GROUP_READY, REPLACEMENT_GATE, annotation, label};
+use lws_fixtures::{
+    Builder, CacheExt, deployment, key, leader, owner, replica_set, stateful_set, worker,
+};
+use lws_model::Kind;
+use lws_model::Pod;
+use lws_plan::Intent;
 use serde_json::{Value, json};
 
 use super::fixture::{Fixture, REVISION, assert_blocked, assert_no_op, time};
-use crate::model::Kind;
-use crate::model::Pod;
-use crate::plan::Intent;
-use crate::testing::{
-    Builder, CacheExt, deployment, key, leader, owner, replica_set, stateful_set, worker,
-};
 
 /// The leader pod name, hostname and group key of the group under test.
 pub(super) const LEADER: &str = "x-rs-aaaaa";
@@ -628,7 +628,7 @@ fn gate_of_a_failed_group_stays_closed_during_a_rollout() {
     for (conditions, expected) in [("UpdateInProgress=True", None), ("", READY)] {
         let backoff = json!({"baseSeconds": 3600, "capSeconds": 3600});
         let mut fixture = hash_lws(json!({"leaderWorkerTemplate": {"restartBackoff": backoff}}));
-        let status = json!({"conditions": crate::testing::parse_conditions(conditions)});
+        let status = json!({"conditions": lws_fixtures::parse_conditions(conditions)});
         fixture.edit(Kind::LeaderWorkerSet, "x", json!({"status": status}));
         add_group(&mut fixture, LEADER, KEY, 2);
         fixture.set_restart_counts(&json!({format!("{REVISION}/{KEY}"): 1}).to_string());

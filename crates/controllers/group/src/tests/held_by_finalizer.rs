@@ -1,13 +1,13 @@
 //! A finalizer of another program on a deleted worker StatefulSet.
 
 use lws_api::names::{annotation, label};
+use lws_fixtures::{controlled_by, deletes_only_if_unchanged};
+use lws_model::Kind;
+use lws_plan::{Intent, Propagation, Reason};
 use serde_json::{Value, json};
 
 use super::fixture::{Fixture, running_group};
 use super::hash::{self, HOST, LEADER};
-use crate::model::Kind;
-use crate::plan::{Intent, Propagation, Reason};
-use crate::testing::{controlled_by, deletes_only_if_unchanged};
 
 const OTHER: &str = "example.com/hold";
 

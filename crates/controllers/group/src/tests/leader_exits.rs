@@ -5,13 +5,13 @@
 
 use lws_api::failure::RecentFailure;
 use lws_api::names::REPLACEMENT_GATE;
+use lws_model::Kind;
+use lws_model::state::recent_failures;
 use serde_json::{Value, json};
 
 use super::fixture::{Fixture, time};
 use super::hash::{HOST, LEADER, serving};
 use super::node_loss::set_node;
-use crate::model::Kind;
-use crate::model::state::recent_failures;
 
 const MESSAGE: &str = "Usage of EmptyDir volume \"model\" exceeds the limit \"1Gi\".";
 

@@ -4,15 +4,15 @@
 //! `x-0` with workers `x-0-1` and `x-0-2`.
 
 use lws_api::names::{EXHAUSTED_FINALIZER, REPLACEMENT_GATE, annotation, label};
+use lws_fixtures::owner;
+use lws_model::Kind;
+use lws_plan::Intent;
+use lws_resources::templates::without_nulls;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
 use super::fixture::{Fixture, restarted, time};
-use crate::controllers::group::{observe, plan};
-use crate::model::Kind;
-use crate::plan::Intent;
-use crate::revision::without_nulls;
-use crate::testing::owner;
+use crate::{observe, plan};
 
 /// Generates both meaningful and arbitrary label and annotation values.
 fn text() -> impl Strategy<Value = String> {

@@ -5,14 +5,14 @@
 //! `x-0` with workers `x-0-1` and `x-0-2`.
 
 use lws_api::names::{annotation, label};
+use lws_fixtures::{CacheExt, key, owner};
+use lws_model::Kind;
+use lws_model::membership::retain_members;
+use lws_model::unsupported::Unsupported;
 use serde_json::json;
 
 use super::fixture::{Fixture, REVISION, running_group};
 use super::hash;
-use crate::model::Kind;
-use crate::model::membership::retain_members;
-use crate::model::unsupported::Unsupported;
-use crate::testing::{CacheExt, key, owner};
 
 /// Counts the leaders as the controllers do, and the members as `kubectl lws` does.
 fn leaders_and_members(fixture: &Fixture) -> (usize, usize) {

@@ -3,16 +3,16 @@
 //! In the [fixture](super::fixture), LeaderWorkerSet `x` has revision `r`. Its group 0 is leader
 //! `x-0` with workers `x-0-1` and `x-0-2`.
 
+use lws_cache::Triggers;
+use lws_fixtures::{CacheExt, key, node, owner};
+use lws_model::Kind;
+use lws_model::unsupported::Unsupported;
+use lws_plan::{Intent, Propagation, Reason};
 use serde_json::{Value, json};
 
 use super::fixture::{Fixture, assert_no_op, assert_waits, time, unknown_restart_policy};
 use super::hash::{HOST, LEADER, serving};
-use crate::cache::Triggers;
-use crate::controllers::group::plan;
-use crate::model::Kind;
-use crate::model::unsupported::Unsupported;
-use crate::plan::{Intent, Propagation, Reason};
-use crate::testing::{CacheExt, key, node, owner};
+use crate::plan;
 
 /// Gives a node's Ready condition the status `ready` from second `since`. Returns the keys to
 /// reconcile.

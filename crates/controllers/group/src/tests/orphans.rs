@@ -1,14 +1,14 @@
 //! Deletions with `--cascade=orphan`.
 
 use lws_api::names::annotation;
+use lws_fixtures::{deletes_only_if_unchanged, format_step};
+use lws_model::Kind;
+use lws_plan::{Intent, Step};
 use serde_json::{Value, json};
 
 use super::fixture::Fixture;
 use super::hash;
 use super::node_loss::set_node;
-use crate::model::Kind;
-use crate::plan::{Intent, Step};
-use crate::testing::{deletes_only_if_unchanged, format_step};
 
 /// A running group with `podTerminationPolicy: Parallel`.
 struct ParallelGroup {

@@ -4,13 +4,13 @@
 //! `x-0` with workers `x-0-1` and `x-0-2`.
 
 use lws_api::names::GROUP_READY;
+use lws_fixtures::{CacheExt, key, node};
+use lws_model::Kind;
+use lws_plan::Intent;
 use serde_json::{Value, json};
 
 use super::fixture::{Fixture, REVISION, assert_no_op};
 use super::node_loss::{one_pod_per_node, set_node};
-use crate::model::Kind;
-use crate::plan::Intent;
-use crate::testing::{CacheExt, key, node};
 
 const PODS: [&str; 3] = ["x-0", "x-0-1", "x-0-2"];
 

@@ -1,11 +1,11 @@
 //! How the group controller deletes a group that `status.reclaims` selects, to reclaim its
 //! capacity.
 
+use lws_fixtures::owner;
+use lws_model::Kind;
 use serde_json::{Value, json};
 
 use super::fixture::{Fixture, assert_no_op, time};
-use crate::model::Kind;
-use crate::testing::owner;
 
 /// Builds a partially scheduled group 0 that `status.reclaims` selected at second 0.
 fn marked_for_reclaim() -> Fixture {

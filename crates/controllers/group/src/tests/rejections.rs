@@ -4,13 +4,13 @@
 //! `x-0` with workers `x-0-1` and `x-0-2`.
 
 use lws_api::names::REPLACEMENT_GATE;
+use lws_fixtures::{key, owner};
+use lws_model::Kind;
+use lws_plan::Reason;
 use serde_json::{Value, json};
 
 use super::fixture::{Fixture, Reconciled, assert_no_op, assert_waits, time};
 use super::hash::{HOST, LEADER, serving};
-use crate::model::Kind;
-use crate::plan::Reason;
-use crate::testing::{key, owner};
 
 const REASON: &str = "UnexpectedAdmissionError";
 

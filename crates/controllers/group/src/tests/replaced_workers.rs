@@ -2,11 +2,11 @@
 //!
 //! In the [fixture](super::fixture), LeaderWorkerSet `x` has the leaders `x-0` and `x-1`.
 
+use lws_fixtures::key;
+use lws_model::Kind;
 use serde_json::{Value, json};
 
 use super::fixture::Fixture;
-use crate::model::Kind;
-use crate::testing::key;
 
 /// Builds two groups, of which the first has a ready worker that is not the recorded one.
 fn after_outage(policy: &Value) -> Fixture {

@@ -4,12 +4,12 @@
 //! `x-0` with workers `x-0-1` and `x-0-2`. The n-th pod created has the UID `<name>#<n>`.
 
 use lws_api::names::{REPLACEMENT_GATE, annotation};
+use lws_fixtures::owner;
+use lws_model::Kind;
+use lws_plan::Reason;
 use serde_json::json;
 
 use super::fixture::{Fixture, assert_no_op};
-use crate::model::Kind;
-use crate::plan::Reason;
-use crate::testing::owner;
 
 fn group(policy: &str) -> Fixture {
     Fixture::running(json!({"podTerminationPolicy": policy}))

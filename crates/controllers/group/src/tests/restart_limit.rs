@@ -4,13 +4,13 @@
 //! `x-0` with workers `x-0-1` and `x-0-2`. Restart counts are keyed by `<revision>/<group index>`.
 
 use lws_api::names::{EXHAUSTED_FINALIZER, annotation, label};
+use lws_cache::Change;
+use lws_fixtures::{assert_requires_current, owner};
+use lws_model::{Kind, Meta};
+use lws_plan::Reason;
 use serde_json::{Value, json};
 
 use super::fixture::{COUNT_AND_DELETE, Fixture, assert_no_op, time};
-use crate::cache::Change;
-use crate::model::{Kind, Meta};
-use crate::plan::Reason;
-use crate::testing::{assert_requires_current, owner};
 
 const FOREGROUND: &str = "foregroundDeletion";
 /// The writes that remove the finalizers of group 0, from the leader last.

@@ -4,12 +4,12 @@
 //! `x-0` with workers `x-0-1` and `x-0-2`.
 
 use lws_api::names::{REPLACEMENT_GATE, annotation, label};
+use lws_fixtures::{native, workload};
+use lws_model::{Capabilities, Kind, ServedKinds};
 use serde_json::{Value, json};
 
 use super::fixture::Fixture;
 use super::node_loss::start_and_lose_node;
-use crate::model::{Capabilities, Kind, ServedKinds};
-use crate::testing::{native, workload};
 
 const WORKLOAD: &str = "w";
 /// The PodGroup of group 0: `<Workload>.<suffix unique to the leader>-<group index>-<revision>`.
@@ -262,7 +262,7 @@ fn pod_group_uses_the_template_of_an_owners_workload() {
     let lws = fixture.snapshot("x-0").lws.unwrap();
     assert_eq!(
         annotations[annotation::WORKLOAD_NAME],
-        json!(crate::gang_scheduling::workload_name(&lws))
+        json!(lws_gangs::workload_name(&lws))
     );
 }
 

@@ -5,15 +5,15 @@
 
 use lws_api::failure::FailureAction;
 use lws_api::names::{GROUP_READY, annotation, ds_label, label};
+use lws_cache::Triggers;
+use lws_fixtures::{CacheExt, disaggregated_set, key, leader, lws, node, owner, worker};
+use lws_model::Kind;
+use lws_model::state::UnreadyRecord;
+use lws_plan::RecordedFailure;
 use serde_json::{Value, json};
 
 use super::fixture::{Fixture, REVISION, assert_no_op, assert_waits, time};
 use super::node_loss::{due_at, one_pod_per_node, recreation, set_node};
-use crate::cache::Triggers;
-use crate::model::Kind;
-use crate::model::state::UnreadyRecord;
-use crate::plan::RecordedFailure;
-use crate::testing::{CacheExt, disaggregated_set, key, leader, lws, node, owner, worker};
 
 /// The steps that recreate group 0 if the nodes of both workers are lost.
 const RECREATION_WITHOUT_WORKERS: [&str; 3] = [
@@ -128,7 +128,7 @@ fn change_that_an_ignored_container_masks_triggers_the_group() {
     set_unready(&mut fixture, "x-0-1", &["log"]);
     let mut pod = fixture.pod("x-0-1").clone();
     pod["status"]["containerStatuses"][0]["ready"] = json!(false);
-    let triggers = fixture.cache.put_json(Kind::Pod, pod);
+    let triggers = lws_fixtures::put_json(&mut fixture.cache, Kind::Pod, pod);
     assert!(triggers.groups.contains(&key("x-0")));
 }
 

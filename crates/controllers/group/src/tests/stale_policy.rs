@@ -1,13 +1,13 @@
 //! Writes that `failurePolicy` causes while the cache shows an earlier policy.
 
+use lws_model::Kind;
+use lws_plan::Reason;
+use lws_plan::executor::{Executor, Request};
 use serde_json::{Value, json};
 
 use super::fixture::{Fixture, time};
 use super::node_loss::{one_pod_per_node, set_node};
-use crate::controllers::group::plan;
-use crate::model::Kind;
-use crate::plan::Reason;
-use crate::plan::executor::{Executor, Request};
+use crate::plan;
 
 /// Executes the plan for group 0 while the API server stores the LeaderWorkerSet with the merge
 /// patch `edit`. Returns the reasons of the writes that are sent.

@@ -2,12 +2,12 @@
 //! 30.
 
 use lws_api::names::EXHAUSTED_FINALIZER;
+use lws_fixtures::key;
+use lws_model::Kind;
 use serde_json::json;
 
 use super::fixture::{Fixture, time};
 use super::node_loss::{due_at, one_pod_per_node, set_node};
-use crate::model::Kind;
-use crate::testing::key;
 
 fn deleted(pod: &str) -> Fixture {
     let policy = json!({"nodeLost": {"forceDeleteAfterSeconds": 0}});

@@ -5,16 +5,16 @@
 
 use k8s_openapi::api::scheduling::v1 as scheduling;
 use lws_api::names::{REPLACEMENT_GATE, annotation};
+use lws_cache::{Change, Triggers};
+use lws_fixtures::{controlled_by, disaggregated_set, owner, volcano, volcano_group};
+use lws_model::{Capabilities, Kind, PriorityClass, ServedKinds};
+use lws_plan::executor::Executor;
+use lws_plan::outcome::{ErrorKind, Failure};
 use serde_json::{Value, json};
 
 use super::fixture::{Fixture, assert_blocked};
 use super::hash;
 use super::node_loss::start_and_lose_node;
-use crate::cache::{Change, Triggers};
-use crate::model::{Capabilities, Kind, PriorityClass, ServedKinds};
-use crate::plan::executor::Executor;
-use crate::plan::outcome::{ErrorKind, Failure};
-use crate::testing::{controlled_by, disaggregated_set, owner, volcano, volcano_group};
 
 /// The PodGroup of group 0: `<LeaderWorkerSet>-<group index>-<revision>`.
 const POD_GROUP: &str = "x-0-r";

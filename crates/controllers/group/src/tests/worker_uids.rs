@@ -5,11 +5,11 @@
 //! `x-0` with workers `x-0-1` and `x-0-2`.
 
 use lws_api::names::annotation::{RECREATE_AFTER_START, WORKER_UIDS};
+use lws_fixtures::key;
+use lws_model::Kind;
 use serde_json::{Value, json};
 
 use super::fixture::{COUNT_AND_DELETE, Fixture, assert_no_op, assert_waits};
-use crate::model::Kind;
-use crate::testing::key;
 
 const ON_RESTART: &str = "RecreateGroupOnPodRestart";
 const AFTER_START: &str = "RecreateGroupAfterStart";

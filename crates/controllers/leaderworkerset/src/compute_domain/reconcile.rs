@@ -4,15 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lws_api::names::{COMPUTE_DOMAIN_FINALIZER, ds_label, label};
+use lws_cache::Cache;
+use lws_model::state::compute_domain;
+use lws_model::{ComputeDomain, Kind, Lws, ObjectKey, Pod, Target};
+use lws_plan::events::{Action, Event};
+use lws_plan::{Intent, OnAlreadyExists, Plan, Reason, Requirement, Step};
 use serde_json::json;
 
-use crate::cache::Cache;
-use crate::controllers::awaited_domain::slice_owner;
-use crate::model::state::compute_domain;
-use crate::model::{ComputeDomain, Kind, Lws, ObjectKey, Pod, Target};
-use crate::plan::events::{Action, Event};
-use crate::plan::{Intent, OnAlreadyExists, Plan, Reason, Requirement, Step};
-use crate::resources;
+use crate::awaited_domain::slice_owner;
 
 /// How often to retry the deletion of a ComputeDomain. The pod that prevents the deletion may not
 /// be watched, so no event would trigger a retry.
@@ -60,7 +59,7 @@ enum DomainVerdict<'a> {
 impl DomainSnapshot {
     /// Takes a snapshot of the ComputeDomain `key`. Returns `None` if the domain neither exists nor
     /// has to be created.
-    pub(crate) fn observe(key: &ObjectKey, cache: &Cache) -> Option<Self> {
+    pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<Self> {
         if !cache.has_listed_compute_domains() {
             return None;
         }
@@ -108,7 +107,7 @@ impl DomainSnapshot {
     }
 
     /// Plans the writes that the domain needs.
-    pub(crate) fn plan(&self) -> Plan {
+    pub fn plan(&self) -> Plan {
         let mut plan = Plan::default();
         match self.assess() {
             DomainVerdict::Keep => {}
@@ -163,7 +162,7 @@ fn slice_demand(key: &ObjectKey, cache: &Cache) -> Option<Demand> {
 }
 
 fn create(key: &ObjectKey, demand: &Demand) -> Step {
-    let build = resources::compute_domain::compute_domain;
+    let build = lws_resources::compute_domain::compute_domain;
     let (lws, leader, body) = match demand {
         Demand::Group { lws, leader } => {
             let labels = [label::NAME, label::GROUP_INDEX, label::REVISION];

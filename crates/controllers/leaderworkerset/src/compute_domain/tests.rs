@@ -1,18 +1,18 @@
 //! The leader `demo-0` of the set `demo` has the domain `d`, and so do the templates of [`child`].
 
 use lws_api::names::{COMPUTE_DOMAIN_CLAIM, COMPUTE_DOMAIN_FINALIZER, annotation, ds_label, label};
-use serde_json::{Value, json};
-
-use super::*;
-use crate::cache::Cache;
-use crate::controllers::awaited_domain::{AwaitedDomain, BLOCKED_REASONS};
-use crate::model::{ComputeDomain, DomainSupport, Lws, Pod};
-use crate::plan::executor::{Executor, Request};
-use crate::plan::{Plan, Step};
-use crate::testing::{
+use lws_cache::Cache;
+use lws_fixtures::{
     Builder, CacheExt, StepExt, compute_domain, deletes_only_if_unchanged, demo, format_steps, key,
     leader, lws, with_domains, worker,
 };
+use lws_model::{ComputeDomain, DomainSupport, Lws, Pod};
+use lws_plan::executor::{Executor, Request};
+use lws_plan::{Plan, Step};
+use serde_json::{Value, json};
+
+use super::*;
+use crate::awaited_domain::{AwaitedDomain, BLOCKED_REASONS};
 
 const DELETION: [&str; 3] = [
     "verify ComputeDomain d",

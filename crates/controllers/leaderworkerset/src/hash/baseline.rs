@@ -1,14 +1,14 @@
 //! Keeps a scale-up or failed groups from blocking a rollout with `groupIdentity: Hash`.
 
 use lws_api::names::label;
+use lws_model::Timers;
+use lws_model::numbers::count;
+use lws_model::{Deployment, Pod};
 
-use crate::controllers::leaderworkerset::leader_workload::LeaderWorkload;
-use crate::controllers::leaderworkerset::limits::RolloutLimits;
-use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
-use crate::controllers::leaderworkerset::template::revisions::CurrentRevision;
-use crate::model::Timers;
-use crate::model::numbers::count;
-use crate::model::{Deployment, Pod};
+use crate::leader_workload::LeaderWorkload;
+use crate::limits::RolloutLimits;
+use crate::snapshot::LwsSnapshot;
+use crate::template::revisions::CurrentRevision;
 
 /// Returns the [baseline](LeaderWorkload::baseline): the number of groups before the rollout.
 /// Returns `None` without a rollout.

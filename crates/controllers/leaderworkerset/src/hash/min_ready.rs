@@ -8,13 +8,13 @@
 use std::sync::Arc;
 
 use jiff::Timestamp;
+use lws_model::Timers;
+use lws_model::availability::available_at;
+use lws_model::{GroupView, Pod};
+use lws_policies::hash_leaders::{LeaderState, in_revision};
+use lws_resources::group_size;
 
-use crate::controllers::hash_leaders::{LeaderState, in_revision};
-use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
-use crate::model::Timers;
-use crate::model::availability::available_at;
-use crate::model::{GroupView, Pod};
-use crate::resources::group_size;
+use crate::snapshot::LwsSnapshot;
 
 /// Seconds added to the Deployment's `minReadySeconds`, so that a rollout does not advance during a
 /// controller outage of up to this length. The margin is finite so that one flapping leader cannot

@@ -11,17 +11,17 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use lws_api::leaderworkerset::{GroupReplacementPolicy, MAX_UNREPLACED_GROUPS};
 use lws_api::names::label;
+use lws_model::{FOREGROUND_FINALIZER, ObjectKey, Pod, state};
+use lws_policies::hash_leaders::{LeaderCounts, LeaderState, age, replica_set_key};
 
-use crate::controllers::hash_leaders::{LeaderCounts, LeaderState, age, replica_set_key};
-use crate::controllers::leaderworkerset::start::{Start, Starts, WaitReason};
-use crate::model::{FOREGROUND_FINALIZER, ObjectKey, Pod, state};
+use crate::start::{Start, Starts, WaitReason};
 
 /// The pods and limits of a LeaderWorkerSet.
 #[derive(Clone, Debug)]
 pub(super) struct ReplacementInput<'a> {
     /// All leaders and workers.
     pub pods: &'a [Arc<Pod>],
-    /// The pods that are [stuck](crate::cache::Cache::stuck_at) terminating. No replacement waits
+    /// The pods that are [stuck](lws_cache::Cache::stuck_at) terminating. No replacement waits
     /// for them.
     pub stuck: BTreeSet<&'a ObjectKey>,
     /// Revision of the Deployment; empty if the LeaderWorkerSet controls none.

@@ -7,11 +7,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use lws_api::names::label;
+use lws_model::Pod;
+use lws_model::state::RestartCounts;
+use lws_policies::hash_leaders::{LeaderCounts, LeaderState, in_revision};
 
-use crate::controllers::hash_leaders::{LeaderCounts, LeaderState, in_revision};
-use crate::controllers::leaderworkerset::limits::RolloutLimits;
-use crate::model::Pod;
-use crate::model::state::RestartCounts;
+use crate::limits::RolloutLimits;
 
 /// Gives `leader` the highest restart count that a deleted group of its revision left behind.
 /// Returns whether any count changed.

@@ -4,18 +4,18 @@
 //! replica counts describe groups, not leader pods.
 
 use lws_api::names::label;
+use lws_model::Timers;
+use lws_model::numbers::{count, unsigned};
+use lws_model::{Deployment, DeploymentStatus, GroupView, Pod};
+use lws_policies::hash_leaders::{LeaderState, in_revision};
+use lws_status::progress::ObservedRollout;
 
-use crate::controllers::hash_leaders::{LeaderState, in_revision};
-use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
-use crate::controllers::leaderworkerset::status::summary::{
+use crate::snapshot::LwsSnapshot;
+use crate::status::summary::{
     AVAILABLE, DEGRADED, DesiredCondition, NOT_AVAILABLE, NOT_DEGRADED, NOT_PROGRESSING,
     NOT_UPDATING, PROGRESSING, StatusSummary, UPDATED, UPDATING,
 };
-use crate::controllers::leaderworkerset::stop::progress_target;
-use crate::model::Timers;
-use crate::model::numbers::{count, unsigned};
-use crate::model::{Deployment, DeploymentStatus, GroupView, Pod};
-use crate::status::progress::ObservedRollout;
+use crate::stop::progress_target;
 
 /// The Hash-specific input of the status.
 #[derive(Clone, Debug, PartialEq)]

@@ -21,20 +21,20 @@
 
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use lws_api::names::label;
+use lws_model::Timers;
+use lws_model::numbers::{count, unsigned};
+use lws_model::{Deployment, IntOrPercent, Pod, ReplicaSet, Round, state};
+use lws_plan::metadata_patch::MetadataPatch;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::controllers::leaderworkerset::context::LwsContext;
-use crate::controllers::leaderworkerset::leader_workload::mutated_write;
-use crate::controllers::leaderworkerset::leader_workload::verdict::Workaround;
-use crate::controllers::leaderworkerset::limits::RolloutLimits;
-use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
-use crate::controllers::leaderworkerset::stop::NewGroups;
-use crate::controllers::leaderworkerset::stop::cause::StopCause;
-use crate::model::Timers;
-use crate::model::numbers::{count, unsigned};
-use crate::model::{Deployment, IntOrPercent, Pod, ReplicaSet, Round, state};
-use crate::plan::metadata_patch::MetadataPatch;
+use crate::context::LwsContext;
+use crate::leader_workload::mutated_write;
+use crate::leader_workload::verdict::Workaround;
+use crate::limits::RolloutLimits;
+use crate::snapshot::LwsSnapshot;
+use crate::stop::NewGroups;
+use crate::stop::cause::StopCause;
 
 /// How to scale the Deployment and its ReplicaSets while the rollout is paused or past its
 /// deadline.
@@ -389,7 +389,7 @@ fn sum(numbers: impl Iterator<Item = u32>) -> u32 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::controllers::leaderworkerset::tests::fixture::limits_for;
+    use crate::tests::fixture::limits_for;
 
     fn serving(replicas: u32) -> ReplicaSetShare {
         ReplicaSetShare {

@@ -9,22 +9,24 @@ mod status;
 use std::sync::Arc;
 
 use lws_api::names::{annotation, label};
-
-use crate::model::{CompactMap, Pod};
-use crate::resources::string_map;
-use crate::testing::{self, Builder, at, parse_leaders};
+use lws_fixtures::{Builder, at, parse_leaders};
+use lws_model::{CompactMap, Pod};
+use lws_resources::string_map;
 
 /// The current revision. `r0` is an outdated one.
 const REVISION: &str = "r1";
 
 /// Starts an admitted leader that is named after its group, and created at second 0.
 fn hash_leader(group: &str) -> Builder<Pod> {
-    member(testing::leader("demo", group), group)
+    member(lws_fixtures::leader("demo", group), group)
 }
 
 /// Starts the only worker of a group.
 fn hash_worker(group: &str) -> Builder<Pod> {
-    member(testing::worker("demo", group, 1), &format!("{group}-1"))
+    member(
+        lws_fixtures::worker("demo", group, 1),
+        &format!("{group}-1"),
+    )
 }
 
 fn member(pod: Builder<Pod>, name: &str) -> Builder<Pod> {

@@ -2,29 +2,27 @@
 
 use jiff::Timestamp;
 use lws_api::names::label;
+use lws_model::Timers;
+use lws_model::numbers::{count, unsigned};
+use lws_model::state::reclaims;
+use lws_model::{Pod, PodGroupRef};
+use lws_plan::events::{Action, Event};
+use lws_policies::disruption::surge_evictions::{Replacements, RolloutRestriction};
+use lws_resources::leader_deployment::{self, DeploymentParameters, leader_deployment};
 
 use super::baseline::{baseline, lowered_floor};
 use super::min_ready;
 use super::replacement::{ReplacementInput, start_decisions, unreplaced_groups};
 use super::status::HashStatusInput;
 use super::stopped::{HashStop, has_old_replicas, has_several_revisions, would_lose_serving_group};
-use crate::controllers::leaderworkerset::context::LwsContext;
-use crate::controllers::leaderworkerset::events::scaled_while_stopped;
-use crate::controllers::leaderworkerset::eviction_surge::{self, HashEvictionSurge, for_hash};
-use crate::controllers::leaderworkerset::leader_workload::create_retry::CreateRetry;
-use crate::controllers::leaderworkerset::leader_workload::verdict::{
-    WorkloadVerdict, assess_workload,
-};
-use crate::controllers::leaderworkerset::leader_workload::{record_baseline, record_replacements};
-use crate::controllers::leaderworkerset::start::Starts;
-use crate::controllers::leaderworkerset::template::stored_template::TemplateWrite;
-use crate::model::Timers;
-use crate::model::numbers::{count, unsigned};
-use crate::model::state::reclaims;
-use crate::model::{Pod, PodGroupRef};
-use crate::plan::events::{Action, Event};
-use crate::policies::disruption::surge_evictions::{Replacements, RolloutRestriction};
-use crate::resources::leader_deployment::{self, DeploymentParameters, leader_deployment};
+use crate::context::LwsContext;
+use crate::events::scaled_while_stopped;
+use crate::eviction_surge::{self, HashEvictionSurge, for_hash};
+use crate::leader_workload::create_retry::CreateRetry;
+use crate::leader_workload::verdict::{WorkloadVerdict, assess_workload};
+use crate::leader_workload::{record_baseline, record_replacements};
+use crate::start::Starts;
+use crate::template::stored_template::TemplateWrite;
 
 /// The decisions that pace and scale the leader Deployment in one reconcile.
 pub(crate) struct HashRollout<'a> {

@@ -11,14 +11,14 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use lws_api::record::WriteFailure;
+use lws_model::state::{self, Annotation};
+use lws_model::{Kind, Meta, Pod, StatefulSet, Target};
+use lws_plan::batch::BATCH_SIZE;
+use lws_plan::metadata_patch::MetadataPatch;
+use lws_plan::{Intent, OnError, Plan, Precondition, Reason, Step};
 use serde_json::Value;
 
-use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
-use crate::model::state::{self, Annotation};
-use crate::model::{Kind, Meta, Pod, StatefulSet, Target};
-use crate::plan::batch::BATCH_SIZE;
-use crate::plan::metadata_patch::MetadataPatch;
-use crate::plan::{Intent, OnError, Plan, Precondition, Reason, Step};
+use crate::snapshot::LwsSnapshot;
 
 /// Seconds between retries during a rollout or while a quota is exceeded. The interval is short,
 /// because any pod that exits can free quota.

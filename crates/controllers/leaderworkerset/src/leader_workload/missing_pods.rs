@@ -6,12 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use lws_api::template::PodTemplate;
+use lws_model::{Kind, Uid};
+use lws_plan::quota::GroupUsage;
+use lws_resources::requests::Requests;
 use serde_json::Value;
 
-use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
-use crate::model::{Kind, Uid};
-use crate::plan::quota::GroupUsage;
-use crate::resources::requests::Requests;
+use crate::snapshot::LwsSnapshot;
 
 /// The workloads that lack a pod. Each pod is assumed to have the template of the current spec.
 #[derive(Debug)]
@@ -75,12 +75,12 @@ fn pod_usage(template: &PodTemplate) -> GroupUsage {
 mod tests {
     use std::sync::Arc;
 
+    use lws_fixtures::default_lws;
     use serde_json::json;
 
     use super::*;
-    use crate::controllers::leaderworkerset::CreateFailure;
-    use crate::controllers::leaderworkerset::tests::fixture::two_ready_groups;
-    use crate::testing::default_lws;
+    use crate::CreateFailure;
+    use crate::tests::fixture::two_ready_groups;
 
     #[test]
     fn full_quota_explains_only_the_missing_pods_that_need_it() {

@@ -2,11 +2,11 @@
 //! mutating webhook or policy stored another value.
 
 use jiff::{SignedDuration, Timestamp};
+use lws_model::Timers;
 use serde_json::Value;
 
 use super::MutatedField;
-use crate::controllers::leaderworkerset::context::LwsContext;
-use crate::model::Timers;
+use crate::context::LwsContext;
 
 /// Delay before repeating a write that a mutating webhook altered. Polling is needed, because no
 /// watch reports that the webhook was fixed.

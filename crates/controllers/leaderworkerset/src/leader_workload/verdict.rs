@@ -1,18 +1,16 @@
 //! Decides whether the leader StatefulSet or Deployment of a LeaderWorkerSet (LWS) must be written.
 
 use jiff::Timestamp;
+use lws_model::Timers;
+use lws_model::{Pod, ReplicaSet, RetentionPolicy, StatefulSet};
+use lws_plan::events::Event;
 use serde_json::Value;
 
 use super::mutated_write::{self, RolloutFields};
 use super::{Applied, LeaderWorkload, TemplateHashes, WorkloadOwnership};
-use crate::controllers::leaderworkerset::context::LwsContext;
-use crate::controllers::leaderworkerset::events;
-use crate::controllers::leaderworkerset::template::stored_template::{
-    TemplateWrite, hash, stored_hash, template_of,
-};
-use crate::model::Timers;
-use crate::model::{Pod, ReplicaSet, RetentionPolicy, StatefulSet};
-use crate::plan::events::Event;
+use crate::context::LwsContext;
+use crate::events;
+use crate::template::stored_template::{TemplateWrite, hash, stored_hash, template_of};
 
 /// The desired leader StatefulSet or Deployment, and the writes needed to reach it.
 pub(crate) struct WorkloadVerdict<'a> {
@@ -97,7 +95,7 @@ pub(crate) fn assess_workload<'a>(
             .and_then(|workload| workload.template)
         && let Some(template) = desired.pointer_mut("/spec/template")
     {
-        *template = crate::revision::without_nulls(&stored.unpack());
+        *template = lws_resources::templates::without_nulls(&stored.unpack());
     }
     template.annotate(context, &mut desired);
     if let Some(cause) = context.kept_stop {

@@ -1,9 +1,10 @@
 //! Events about the steps of an Ordinal rollout. Those that upstream (kubernetes-sigs/lws) also
 //! emits keep its exact wording.
 
+use lws_model::Lws;
+use lws_plan::events::{Action, Event, Reference};
+
 use super::rollout::{RolloutStep, StsState};
-use crate::model::Lws;
-use crate::plan::events::{Action, Event, Reference};
 
 /// Builds the event that lists the groups that a lowered partition updates. Returns `None` if the
 /// partition is not lowered.

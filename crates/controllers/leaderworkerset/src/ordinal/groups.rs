@@ -6,15 +6,15 @@ use std::sync::Arc;
 
 use lws_api::names::label;
 use lws_api::record::WriteFailure;
+use lws_model::Timers;
+use lws_model::numbers::{count, unsigned};
+use lws_model::{Health, Pod, StatefulSet, Uid};
+use lws_policies::capacity::Shortage;
 
 use super::rollout::{GroupState, GroupStates, StsState};
-use crate::controllers::leaderworkerset::leader_workload::LeaderWorkload;
-use crate::controllers::leaderworkerset::limits::RolloutLimits;
-use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
-use crate::model::Timers;
-use crate::model::numbers::{count, unsigned};
-use crate::model::{Health, Pod, StatefulSet, Uid};
-use crate::policies::capacity::Shortage;
+use crate::leader_workload::LeaderWorkload;
+use crate::limits::RolloutLimits;
+use crate::snapshot::LwsSnapshot;
 
 /// The state of a group that has a leader pod, relative to one revision and one point in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,7 +40,7 @@ pub(crate) struct OrdinalGroup {
     pub is_terminating: bool,
     /// Whether the group exceeded its restart limit, and is no longer recreated.
     pub is_exhausted: bool,
-    /// Whether the user has [rolled back](crate::model::was_rolled_back) from the group's revision.
+    /// Whether the user has [rolled back](lws_model::was_rolled_back) from the group's revision.
     pub was_rolled_back: bool,
     /// Whether the group is old and cannot serve, and a new group needs its capacity.
     pub must_release_capacity: bool,

@@ -23,8 +23,9 @@ pub(super) mod stopped;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use crate::controllers::leaderworkerset::limits::{API_MAX, RolloutLimits};
-use crate::model::numbers;
+use lws_model::numbers;
+
+use crate::limits::{API_MAX, RolloutLimits};
 
 /// The rollout state stored in the leader StatefulSet.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -55,7 +56,7 @@ pub struct StsState {
     /// old groups may be replaced without surge.
     pub surge_lacks_capacity: bool,
     /// Whether there are unready old groups below `spec.replicas`, and all of them [cannot
-    /// serve](crate::policies::capacity::cannot_serve). False if one is merely loading or has a
+    /// serve](lws_policies::capacity::cannot_serve). False if one is merely loading or has a
     /// Ready leader.
     pub old_groups_cannot_serve: bool,
     /// Whether admission rejects the leaders that the StatefulSet creates from the old template.
@@ -91,7 +92,7 @@ pub struct GroupState {
     /// `maxUnavailable: 0`, this is also set for an old group that keeps its capacity, such as one
     /// that is loading.
     pub may_be_serving: bool,
-    /// Whether the group is old and [does not serve](crate::policies::capacity::NonServingGroup),
+    /// Whether the group is old and [does not serve](lws_policies::capacity::NonServingGroup),
     /// and must be deleted because a new group needs its capacity.
     pub must_release_capacity: bool,
 }

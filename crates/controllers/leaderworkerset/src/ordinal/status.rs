@@ -1,17 +1,18 @@
 //! Derives the replica counts, conditions and progress of a LeaderWorkerSet from its Ordinal
 //! groups.
 
+use lws_model::numbers::count;
+use lws_resources::int32;
+use lws_status::progress::ObservedRollout;
+
 use super::groups::OrdinalGroup;
-use crate::controllers::leaderworkerset::limits::RolloutLimits;
-use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
-use crate::controllers::leaderworkerset::status::summary::{
+use crate::limits::RolloutLimits;
+use crate::snapshot::LwsSnapshot;
+use crate::status::summary::{
     AVAILABLE, DEGRADED, DesiredCondition, NOT_AVAILABLE, NOT_DEGRADED, NOT_PROGRESSING,
     NOT_UPDATING, PROGRESSING, StatusSummary, UPDATING,
 };
-use crate::controllers::leaderworkerset::stop::progress_target;
-use crate::model::numbers::count;
-use crate::resources::int32;
-use crate::status::progress::ObservedRollout;
+use crate::stop::progress_target;
 
 /// The Ordinal-specific input of the status.
 #[derive(Clone, Debug, PartialEq)]

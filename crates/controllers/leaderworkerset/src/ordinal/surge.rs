@@ -1,13 +1,14 @@
 //! Combines the surge groups of an Ordinal rollout with those that replace evicted groups. Both
 //! kinds take the indexes above `spec.replicas`.
 
+use lws_model::Kind;
+use lws_model::Timers;
+use lws_model::numbers::{count, unsigned};
+use lws_policies::disruption::surge_evictions::{Replacements, RolloutRestriction};
+
 use super::rollout::{self, GroupStates, RolloutStep, StsState, stopped};
-use crate::controllers::leaderworkerset::context::LwsContext;
-use crate::controllers::leaderworkerset::eviction_surge::{ordinal_replicas, replacements};
-use crate::model::Kind;
-use crate::model::Timers;
-use crate::model::numbers::{count, unsigned};
-use crate::policies::disruption::surge_evictions::{Replacements, RolloutRestriction};
+use crate::context::LwsContext;
+use crate::eviction_surge::{ordinal_replicas, replacements};
 
 /// The state of an existing leader StatefulSet and its groups.
 pub(super) struct SurgeInput<'a, 's> {

@@ -2,27 +2,28 @@
 
 use std::collections::BTreeSet;
 
+use lws_model::Timers;
+use lws_model::{Pod, PodGroupRef, StatefulSet};
+use lws_plan::events::Event;
+use lws_policies::disruption::surge_evictions::Replacements;
+use lws_resources::leader_sts::{self, LeaderSts, leader_sts, on_delete_patch};
+
 use super::events;
 use super::groups::{self, OrdinalGroup};
 use super::rollout::{self, GroupStates, RolloutStep, StsState, stopped};
 use super::status::OrdinalStatusInput;
 use super::surge::{Surge, SurgeInput};
-use crate::controllers::leaderworkerset::context::LwsContext;
-use crate::controllers::leaderworkerset::events::scaled_while_stopped;
-use crate::controllers::leaderworkerset::leader_workload::create_retry::CreateRetry;
-use crate::controllers::leaderworkerset::leader_workload::mutated_write::{self, UPDATE_STRATEGY};
-use crate::controllers::leaderworkerset::leader_workload::verdict::{
+use crate::context::LwsContext;
+use crate::events::scaled_while_stopped;
+use crate::leader_workload::create_retry::CreateRetry;
+use crate::leader_workload::mutated_write::{self, UPDATE_STRATEGY};
+use crate::leader_workload::verdict::{
     Workaround, WorkloadChange, WorkloadVerdict, assess_workload,
 };
-use crate::controllers::leaderworkerset::leader_workload::{record_baseline, record_replacements};
-use crate::controllers::leaderworkerset::ownership::claims;
-use crate::controllers::leaderworkerset::stop::cause::StopCause;
-use crate::controllers::leaderworkerset::template::stored_template::TemplateWrite;
-use crate::model::Timers;
-use crate::model::{Pod, PodGroupRef, StatefulSet};
-use crate::plan::events::Event;
-use crate::policies::disruption::surge_evictions::Replacements;
-use crate::resources::leader_sts::{self, LeaderSts, leader_sts, on_delete_patch};
+use crate::leader_workload::{record_baseline, record_replacements};
+use crate::ownership::claims;
+use crate::stop::cause::StopCause;
+use crate::template::stored_template::TemplateWrite;
 
 /// The next replicas and partition of the leader StatefulSet, with the state that they were derived
 /// from.

@@ -16,16 +16,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use lws_api::names::{annotation, ds_label, label};
 use lws_api::template::ClaimTemplate;
+use lws_model::{Kind, Lws, RetentionPolicy, StatefulSet, VolumeClaim, state};
+use lws_plan::events::{Action, Event};
+use lws_plan::ownership::{check_owner, controller_reference, group_name};
+use lws_plan::{Intent, OnError, Reason, Step};
+use lws_policies::claim_retention::{self, group_of};
+use lws_resources::claims::normalized;
 use serde_json::{Value, json};
 
-use crate::controllers::claim_retention::{self, group_of};
-use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
-use crate::controllers::leaderworkerset::snapshot::retention::Retention;
-use crate::model::{Kind, Lws, RetentionPolicy, StatefulSet, VolumeClaim, state};
-use crate::plan::events::{Action, Event};
-use crate::plan::ownership::{check_owner, controller_reference, group_name};
-use crate::plan::{Intent, OnError, Reason, Step};
-use crate::resources::claims::normalized;
+use crate::snapshot::LwsSnapshot;
+use crate::snapshot::retention::Retention;
 
 /// The labels of the StatefulSets' selectors, which identify a claim. A template cannot set them.
 const SELECTOR_LABELS: [&str; 4] = [

@@ -6,11 +6,11 @@
 
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::label;
+use lws_model::numbers::{count, unsigned};
+use lws_model::{GroupView, Kind, Lws, Meta, Pod, StatefulSet};
+use lws_plan::{Intent, OnError, Reason, Step};
 
-use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
-use crate::model::numbers::{count, unsigned};
-use crate::model::{GroupView, Kind, Lws, Meta, Pod, StatefulSet};
-use crate::plan::{Intent, OnError, Reason, Step};
+use crate::snapshot::LwsSnapshot;
 
 /// A workload that the set controls and no longer needs.
 #[derive(Clone, Copy, Debug)]
@@ -124,16 +124,16 @@ fn worker_sts<'a>(snapshot: &'a LwsSnapshot, leader: &Pod, name: &str) -> Option
 mod tests {
     use std::sync::Arc;
 
+    use lws_cache::Cache;
+    use lws_fixtures::{
+        Builder, CacheExt, NOW, deletes_only_if_unchanged, demo, deployment, format_steps, key,
+        leader, leader_sts, replica_set, stateful_set, worker,
+    };
+    use lws_model::unsupported::Unsupported;
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::cache::Cache;
-    use crate::controllers::leaderworkerset::{observe, plan};
-    use crate::model::unsupported::Unsupported;
-    use crate::testing::{
-        self, Builder, CacheExt, NOW, deletes_only_if_unchanged, demo, deployment, format_steps,
-        key, leader, leader_sts, replica_set, stateful_set, worker,
-    };
+    use crate::{observe, plan};
 
     const LEADER: &str = "demo-rs-aaaaa";
     const GROUP: &str = "c6da7bcc";
@@ -179,7 +179,7 @@ mod tests {
 
         cache.put(workers_named(LEADER));
         cache.put(added_leaders());
-        cache.put(testing::worker_sts("demo", 0).replicas(1));
+        cache.put(lws_fixtures::worker_sts("demo", 0).replicas(1));
         let added = leader("demo", 0).size(2).ready();
         cache.put(added.controlled_by("StatefulSet", "demo", "demo-sts"));
         cache.put(worker("demo", 0, 1).size(2).ready());

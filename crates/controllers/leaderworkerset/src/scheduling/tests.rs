@@ -8,24 +8,23 @@ use std::sync::Arc;
 
 use jiff::{SignedDuration, Timestamp};
 use lws_api::names::{annotation, label};
-use serde_json::{Value, json};
-
-use crate::cache::Cache;
-use crate::controllers::leaderworkerset::snapshot::LwsOrphans;
-use crate::controllers::leaderworkerset::tests::fixture::{
-    Reconciled, change_leader_sts, reconcile, reconcile_with, two_ready_groups, without_children,
-};
-use crate::controllers::leaderworkerset::{LwsSnapshot, plan};
-use crate::gang_scheduling;
-use crate::gang_scheduling::native::resources::{pod_group, workload};
-use crate::gang_scheduling::native::templates;
-use crate::gang_scheduling::{GangSnapshot, PodGroupScope, pod_group_name, workload_name};
-use crate::model::{Capabilities, Kind, Lws, PodGroup, ServedKinds};
-use crate::plan::{Intent, Reason};
-use crate::testing::{
-    self, Builder, CacheExt, NOW, cached_map, default_lws, demo_with, leader, merged, native, pod,
+use lws_cache::Cache;
+use lws_fixtures::{
+    Builder, CacheExt, NOW, cached_map, default_lws, demo_with, leader, merged, native, pod,
     rejecting, volcano_group,
 };
+use lws_gangs::native::resources::{pod_group, workload};
+use lws_gangs::native::templates;
+use lws_gangs::{GangSnapshot, PodGroupScope, pod_group_name, workload_name};
+use lws_model::{Capabilities, Kind, Lws, PodGroup, ServedKinds};
+use lws_plan::{Intent, Reason};
+use serde_json::{Value, json};
+
+use crate::snapshot::LwsOrphans;
+use crate::tests::fixture::{
+    Reconciled, change_leader_sts, reconcile, reconcile_with, two_ready_groups, without_children,
+};
+use crate::{LwsSnapshot, plan};
 
 /// The `spec.scheduling` that makes all pods of the LeaderWorkerSet one gang.
 const LWS_GANG: &str = r#"{"schedulingPolicy": {"gang": {}}}"#;
@@ -41,7 +40,7 @@ fn new_lws(scheduling: &str) -> LwsSnapshot {
     snapshot
 }
 
-fn templates(lws: &Lws) -> Vec<gang_scheduling::DesiredTemplate> {
+fn templates(lws: &Lws) -> Vec<lws_gangs::DesiredTemplate> {
     let scheduling = lws.spec.scheduling.as_ref().unwrap();
     templates::templates(&lws.spec, scheduling, templates::sizes(&lws.spec, &[], 0))
         .unwrap()
@@ -59,7 +58,7 @@ fn add_pod_group(snapshot: &mut LwsSnapshot, name: &str, patch: Value) {
     let lws = snapshot.lws.clone();
     let stored = snapshot.gangs.workloads[0].clone();
     let template = templates(&lws).remove(0);
-    let object = pod_group(&gang_scheduling::DesiredPodGroup {
+    let object = pod_group(&lws_gangs::DesiredPodGroup {
         lws: &lws,
         name: name.to_owned(),
         labels: vec![(label::NAME, "demo".to_owned())],
@@ -414,7 +413,7 @@ fn with_parent_workload(scheduling: &str) -> LwsSnapshot {
     let mut snapshot = without_children(demo_with(patch));
     snapshot.gangs.capabilities = native();
     let template = json!({"name": "decode", "schedulingPolicy": {"gang": {"minCount": 7}}});
-    let parent = testing::workload("train")
+    let parent = lws_fixtures::workload("train")
         .uid("train")
         .spec(json!({"podGroupTemplates": [template]}));
     snapshot.gangs.parent = Some(Ok(parent.shared()));
@@ -460,10 +459,8 @@ fn lws_with_a_parent_workload_creates_only_pod_groups() {
 #[test]
 fn missing_parent_workload_or_unsupported_scheduling_level_blocks_the_leaders() {
     let mut unknown = with_parent_workload("{}");
-    let error = gang_scheduling::SchedulingError::new(
-        gang_scheduling::SchedulingReason::ParentNotReady,
-        "no Workload",
-    );
+    let error =
+        lws_gangs::SchedulingError::new(lws_gangs::SchedulingReason::ParentNotReady, "no Workload");
     unknown.gangs.parent = Some(Err(error));
     let per_role = with_parent_workload(r#"{"replica": {"leader": {}}}"#);
     for (snapshot, expected) in [
@@ -562,7 +559,7 @@ fn orphaned_workload_is_deleted_only_if_it_duplicates_the_workload_of_this_lws()
         }
         let mut cache = Cache::default();
         for object in objects {
-            cache.put_json(Kind::Workload, object);
+            lws_fixtures::put_json(&mut cache, Kind::Workload, object);
         }
         let steps = GangSnapshot::observe(&lws, &cache).resolve_orphans(&lws, &Default::default());
         let reasons: Vec<_> = steps.iter().map(|step| step.reason).collect();

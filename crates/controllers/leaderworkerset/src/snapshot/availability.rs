@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use jiff::Timestamp;
-
-use crate::cache::Cache;
-use crate::model::Timers;
-use crate::model::{Lws, Pod, Uid};
+use lws_cache::Cache;
+use lws_model::Timers;
+use lws_model::{Lws, Pod, Uid};
 
 /// The time at which each group becomes available, by leader, or `None` if the group is unready.
 ///

@@ -11,14 +11,13 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use lws_api::capacity::MAX_EVER_AVAILABLE_REVISIONS;
 use lws_api::failure::{FailingRevision, MAX_RECENT_FAILURES, RecentFailure};
 use lws_api::names::{ds_label, label};
-
-use crate::cache::Cache;
-use crate::model::recovery::ROLLOUT_TOLERANCE;
-use crate::model::state::recent_failures::describe;
-use crate::model::state::reclaims;
-use crate::model::{Cause, FailureClass, Group, IgnoredContainers, Lws, Phase, Pod, Timers};
-use crate::policies::capacity::{Shortage, lacks_released_capacity};
-use crate::status::state::SetState;
+use lws_cache::Cache;
+use lws_model::recovery::ROLLOUT_TOLERANCE;
+use lws_model::state::recent_failures::describe;
+use lws_model::state::reclaims;
+use lws_model::{Cause, FailureClass, Group, IgnoredContainers, Lws, Phase, Pod, Timers};
+use lws_policies::capacity::{Shortage, lacks_released_capacity};
+use lws_status::state::SetState;
 
 /// How far the groups of each revision got in starting. Empty if nothing suggests a failure.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -4,16 +4,16 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use lws_api::names::label;
-
-use crate::cache::Cache;
-use crate::controllers::leaderworkerset::start::order::{StartOrder, quota};
-use crate::model::membership::is_worker;
-use crate::model::state::compute_domain;
-use crate::model::{Kind, Lws, Pod, StatefulSet, Uid, state};
-use crate::plan::ownership::{
+use lws_cache::Cache;
+use lws_model::membership::is_worker;
+use lws_model::state::compute_domain;
+use lws_model::{Kind, Lws, Pod, StatefulSet, Uid, state};
+use lws_plan::ownership::{
     ExpectedController, Ownership, classify, is_final_service, is_worker_sts,
 };
-use crate::resources::worker_sts::worker_sts_name;
+use lws_resources::worker_sts::worker_sts_name;
+
+use crate::start::order::{StartOrder, quota};
 
 /// The state that determines whether a leader's scheduling gate can be removed. Each `BTreeSet`
 /// holds leader UIDs.

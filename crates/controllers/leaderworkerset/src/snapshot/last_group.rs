@@ -7,13 +7,13 @@ use std::sync::Arc;
 
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{ds_label, label};
+use lws_cache::Cache;
+use lws_model::numbers::unsigned;
+use lws_model::{Group, GroupView, Lws, Placement, Pod};
+use lws_policies::capacity::{CapacityDemand, Shortages, copy_of, serving_copies};
+use lws_policies::disruption::surge_evictions::eviction_surge_of;
 
-use crate::cache::Cache;
-use crate::controllers::leaderworkerset::limits::RolloutLimits;
-use crate::model::numbers::unsigned;
-use crate::model::{Group, GroupView, Lws, Placement, Pod};
-use crate::policies::capacity::{CapacityDemand, Shortages, copy_of, serving_copies};
-use crate::policies::disruption::surge_evictions::eviction_surge_of;
+use crate::limits::RolloutLimits;
 
 /// The facts that decide whether the last serving group stays. Empty if no group serves.
 #[derive(Clone, Debug, Default, PartialEq)]

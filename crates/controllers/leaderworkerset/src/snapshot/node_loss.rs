@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::leaderworkerset::GroupIdentity;
+use lws_cache::Cache;
+use lws_model::{Lws, NodeState, Pod};
+use lws_plan::events::{Action, Event};
+use lws_policies::capacity::node_pool::{NodePools, PoolState};
+use lws_status::conditions::{ConditionDetail, NODE_LOST};
 
-use crate::cache::Cache;
-use crate::controllers::leaderworkerset::steps::report_problem;
-use crate::model::{Lws, NodeState, Pod};
-use crate::plan::events::{Action, Event};
-use crate::policies::capacity::node_pool::{NodePools, PoolState};
-use crate::status::conditions::{ConditionDetail, NODE_LOST};
+use crate::steps::report_problem;
 
 /// The maximum number of nodes that the `NodeLost` message lists.
 const MAX_NAMED_NODES: usize = 3;
@@ -144,10 +144,10 @@ impl NodeLoss {
 
 #[cfg(test)]
 mod tests {
+    use lws_fixtures::demo_with;
     use serde_json::json;
 
     use super::*;
-    use crate::testing::demo_with;
 
     #[test]
     fn message_names_at_most_three_nodes() {

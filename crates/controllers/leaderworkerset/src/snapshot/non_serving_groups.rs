@@ -1,21 +1,20 @@
 //! Finds the groups that a rollout may delete because they [cannot
-//! serve](crate::policies::capacity::cannot_serve).
+//! serve](lws_policies::capacity::cannot_serve).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use jiff::Timestamp;
 use lws_api::names::label;
-
-use crate::cache::Cache;
-use crate::controllers::stored_revisions::{by_key, restore};
-use crate::model::numbers::count;
-use crate::model::recovery::ROLLOUT_TOLERANCE;
-use crate::model::{Cause, Group, Lws, Pod, Timers, recovery};
-use crate::policies::capacity::{
+use lws_cache::Cache;
+use lws_model::numbers::count;
+use lws_model::recovery::ROLLOUT_TOLERANCE;
+use lws_model::{Cause, Group, Lws, Pod, Timers, recovery};
+use lws_policies::capacity::{
     CapacityDemand, FailedRevision, GroupRequests, NonServingGroup, Shortages, completes,
     selects_no_node,
 };
+use lws_resources::stored_revisions::{by_key, restore};
 
 /// The unready groups of a LeaderWorkerSet that occupy capacity. Empty unless some pod of the set
 /// cannot start or lacks capacity, a revision is failing, or groups are being replaced in place.
@@ -41,7 +40,7 @@ pub struct NonServingGroups {
 #[derive(Clone, Debug, PartialEq)]
 struct RetirementCandidate {
     members: Group,
-    /// Whether the group [cannot serve](crate::policies::capacity::cannot_serve), for example
+    /// Whether the group [cannot serve](lws_policies::capacity::cannot_serve), for example
     /// because of a bad image, and its leader is not Ready.
     cannot_serve: bool,
     is_loading: bool,

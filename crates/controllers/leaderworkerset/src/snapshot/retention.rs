@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use crate::cache::Cache;
-use crate::model::{Ds, Kind, Lws, Meta, RetentionPolicy};
+use lws_cache::Cache;
+use lws_model::{Ds, Kind, Lws, Meta, RetentionPolicy};
 
 /// The retention policy in effect for a LeaderWorkerSet.
 #[derive(Clone, Debug, PartialEq)]

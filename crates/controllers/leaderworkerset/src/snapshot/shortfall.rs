@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use crate::cache::Cache;
-use crate::model::{Lws, Pod, StatefulSet};
+use lws_cache::Cache;
+use lws_model::{Lws, Pod, StatefulSet};
 
 /// The pods that a LeaderWorkerSet (LWS) lacks.
 #[derive(Clone, Debug, Default, PartialEq)]

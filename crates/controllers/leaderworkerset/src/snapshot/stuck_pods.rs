@@ -6,13 +6,13 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::names::label;
+use lws_cache::Cache;
+use lws_model::Timers;
+use lws_model::{Lws, ObjectKey, Pod};
+use lws_plan::events::{Action, Event};
+use lws_status::conditions::{ConditionDetail, PODS_STUCK, REPLACEMENT_BLOCKED};
 
-use crate::cache::Cache;
-use crate::controllers::leaderworkerset::steps::report_problem;
-use crate::model::Timers;
-use crate::model::{Lws, ObjectKey, Pod};
-use crate::plan::events::{Action, Event};
-use crate::status::conditions::{ConditionDetail, PODS_STUCK, REPLACEMENT_BLOCKED};
+use crate::steps::report_problem;
 
 /// The terminating pods of a LeaderWorkerSet, each with the time from which it counts as stuck.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -5,9 +5,8 @@
 //! outlast the leader that shows it.
 
 use lws_api::names::label;
-
-use crate::cache::Cache;
-use crate::model::{Health, Lws, Phase};
+use lws_cache::Cache;
+use lws_model::{Health, Lws, Phase};
 
 /// Returns the next `status.servesWithUnreadyWorkers`.
 // Test: `policies_leave_a_set_alone_whose_workers_never_pass_their_probe`.

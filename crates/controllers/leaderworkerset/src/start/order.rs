@@ -16,8 +16,9 @@ pub(crate) mod quota;
 
 use std::collections::BTreeSet;
 
+use lws_model::Pod;
+
 use self::observe::{NewTemplate, StartedGroups};
-use crate::model::Pod;
 
 /// The state that limits how many new groups start at once, in a rollout with both `maxSurge` and
 /// `maxUnavailable` above 0.

@@ -20,16 +20,16 @@ mod reasons;
 
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::REPLACEMENT_GATE;
-use serde_json::{Value, json};
-
-use crate::cache::Cache;
-use crate::controllers::leaderworkerset::{observe, plan};
-use crate::model::{Lws, Pod};
-use crate::plan::{Plan, Reason};
-use crate::testing::{
+use lws_cache::Cache;
+use lws_fixtures::{
     Builder, CacheExt, NOW, at, deployment, key, leader, leader_sts, lws, replica_set, worker,
     worker_sts,
 };
+use lws_model::{Lws, Pod};
+use lws_plan::{Plan, Reason};
+use serde_json::{Value, json};
+
+use crate::{observe, plan};
 
 /// Starts a set of 4 groups with these values of `maxSurge` and `maxUnavailable`.
 fn set(name: &str, surge: u32, unavailable: u32) -> Builder<Lws> {

@@ -4,18 +4,18 @@ use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 use lws_api::names::label;
+use lws_model::Timers;
+use lws_model::state::reclaims;
+use lws_model::{Lws, Pod};
+use lws_plan::batch::{BATCH_SIZE, NEXT_BATCH_DELAY};
+use lws_plan::events::{Action, Event};
+use lws_plan::scheduling_gate::{DEFERRED, WAITING, remove_gate};
+use lws_plan::{OnError, Plan, Step};
+use lws_policies::removal::Removal;
+use lws_resources::affinity::colocation_topology;
 
 use super::{STARTS_PER_REVISION, Start, Starts, WaitReason, starting};
-use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
-use crate::controllers::removal::Removal;
-use crate::model::Timers;
-use crate::model::state::reclaims;
-use crate::model::{Lws, Pod};
-use crate::plan::batch::{BATCH_SIZE, NEXT_BATCH_DELAY};
-use crate::plan::events::{Action, Event};
-use crate::plan::scheduling_gate::{DEFERRED, WAITING, remove_gate};
-use crate::plan::{OnError, Plan, Step};
-use crate::resources::affinity::colocation_topology;
+use crate::snapshot::LwsSnapshot;
 
 /// How long a leader must wait at its scheduling gate before an event reports it, and the requeue
 /// delay while it waits. Shorter waits are routine.

@@ -2,10 +2,10 @@
 
 use jiff::SignedDuration;
 use lws_api::names::label;
+use lws_model::Timers;
+use lws_model::{Cause, Lws, Pod};
 
-use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
-use crate::model::Timers;
-use crate::model::{Cause, Lws, Pod};
+use crate::snapshot::LwsSnapshot;
 
 /// How old a pod must be before the status reports that it waits for gates, claims or workers.
 /// Every new pod waits briefly, which should cause no status write.

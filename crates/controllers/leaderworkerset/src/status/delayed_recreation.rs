@@ -5,11 +5,10 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-
-use crate::model::state::UnreadyRecord;
-use crate::model::{FailureKind, Lws, Pod, state};
-use crate::plan::events::{Action, Event};
-use crate::status::conditions::{
+use lws_model::state::UnreadyRecord;
+use lws_model::{FailureKind, Lws, Pod, state};
+use lws_plan::events::{Action, Event};
+use lws_status::conditions::{
     ConditionDetail, RECREATION_DELAYED, find_true, set_or_remove, waiting_for,
 };
 
@@ -64,8 +63,9 @@ pub(super) fn report(
 
 #[cfg(test)]
 mod tests {
+    use lws_fixtures::{at, default_lws, leader};
+
     use super::*;
-    use crate::testing::{at, default_lws, leader};
 
     #[test]
     fn condition_names_the_waiting_groups_and_is_announced_once() {

@@ -1,5 +1,5 @@
 //! Derives `status.everAvailableRevisions`: the revisions that [have had an available
-//! group](crate::model::Lws::was_ever_available).
+//! group](lws_model::Lws::was_ever_available).
 //!
 //! The list is stored, because the current pods do not show whether a revision once served.
 //! For example, the only group of a healthy revision may be down because of a bad node.
@@ -8,10 +8,10 @@ use std::collections::BTreeSet;
 
 use lws_api::capacity::MAX_EVER_AVAILABLE_REVISIONS;
 use lws_api::names::label;
+use lws_model::Pod;
+use lws_model::Timers;
 
-use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
-use crate::model::Pod;
-use crate::model::Timers;
+use crate::snapshot::LwsSnapshot;
 
 /// Returns the next `status.everAvailableRevisions`: first the revisions with an available group,
 /// then those that had one earlier. `current`, the revision of the spec, is dropped if
@@ -77,13 +77,13 @@ fn is_available_group(snapshot: &LwsSnapshot, leader: &Pod, timers: &Timers) -> 
 mod tests {
     use std::sync::Arc;
 
+    use lws_fixtures::{NOW, at, default_lws, demo};
     use serde_json::json;
 
     use super::*;
-    use crate::controllers::leaderworkerset::tests::fixture::{
+    use crate::tests::fixture::{
         add_group, converged, reconcile, revision, two_ready_groups, without_children,
     };
-    use crate::testing::{NOW, at, default_lws, demo};
 
     fn avoiding(stored: &[&str]) -> LwsSnapshot {
         let lws = demo()

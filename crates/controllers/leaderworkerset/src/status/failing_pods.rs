@@ -6,17 +6,17 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::failure::{FailingRevision, RecentFailure};
 use lws_api::leaderworkerset::LeaderWorkerSetStatus;
 use lws_api::names::label;
-
-use super::summary::StatusSummary;
-use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
-use crate::controllers::leaderworkerset::steps::report_problem;
-use crate::model::state::recent_failures::describe;
-use crate::model::{EVICTED, FailureClass, Lws, Timers};
-use crate::plan::events::{Action, Event, GROUP_FAILED};
-use crate::status::conditions::{
+use lws_model::state::recent_failures::describe;
+use lws_model::{EVICTED, FailureClass, Lws, Timers};
+use lws_plan::events::{Action, Event, GROUP_FAILED};
+use lws_status::conditions::{
     ConditionDetail, PODS_FAILING, RESTART_TO_REPLACE, SURGE_EVICTION, availability, find,
 };
-use crate::status::state::SetState;
+use lws_status::state::SetState;
+
+use super::summary::StatusSummary;
+use crate::snapshot::LwsSnapshot;
+use crate::steps::report_problem;
 
 /// Sets or removes the `PodsFailing` condition. Returns an event if it is new or changed.
 pub(super) fn report(

@@ -7,30 +7,28 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::leaderworkerset::LeaderWorkerSetStatus;
 use lws_api::names::label;
-
-use super::causes::is_outdated;
-use super::unschedulable::ROLLOUT_WITHOUT_QUOTA;
-use crate::cache::Cache;
-use crate::controllers::awaited_domain::AwaitedDomain;
-use crate::controllers::leaderworkerset::snapshot::{LwsSnapshot, ReportedWrite};
-use crate::controllers::leaderworkerset::status::summary::{
-    AVAILABLE, PROGRESSING, StatusSummary, UPDATING,
-};
-use crate::model::numbers::count;
-use crate::model::{GroupView, Kind, Pod, Uid, state};
-use crate::plan::denial::ApiDenial;
-use crate::plan::events::{Action, Event, Reference};
-use crate::plan::ownership::is_final_service;
-use crate::plan::{FailedWrite, Purpose};
-use crate::resources::affinity::leader_topology;
-use crate::status::conditions::CLAIM_MISSING;
-use crate::status::conditions::{
+use lws_cache::Cache;
+use lws_model::numbers::count;
+use lws_model::{GroupView, Kind, Pod, Uid, state};
+use lws_plan::denial::ApiDenial;
+use lws_plan::events::{Action, Event, Reference};
+use lws_plan::ownership::is_final_service;
+use lws_plan::{FailedWrite, Purpose};
+use lws_resources::affinity::leader_topology;
+use lws_status::conditions::CLAIM_MISSING;
+use lws_status::conditions::{
     ConditionDetail, FAILED_CREATE, PAUSED, PODS_FAILING, PODS_WAITING, QUOTA_EXCEEDED,
     RECONCILING, REPLICA_FAILURE, ROLLOUT_PAUSED, STALLED, WORKERS_NOT_READY, availability, find,
     find_true, set_or_remove, waiting_for,
 };
-use crate::status::record::Stall;
-use crate::status::state::SetFacts;
+use lws_status::record::Stall;
+use lws_status::state::SetFacts;
+
+use super::causes::is_outdated;
+use super::unschedulable::ROLLOUT_WITHOUT_QUOTA;
+use crate::awaited_domain::AwaitedDomain;
+use crate::snapshot::{LwsSnapshot, ReportedWrite};
+use crate::status::summary::{AVAILABLE, PROGRESSING, StatusSummary, UPDATING};
 
 /// Adds failed writes, and groups that exceeded their restart limit, to `summary`.
 ///

@@ -3,17 +3,17 @@
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use lws_model::Lws;
+use lws_plan::Purpose;
+use lws_plan::denial::ApiDenial;
+use lws_plan::events::{Action, Event};
+use lws_status::conditions::{
+    AVAILABLE, ConditionDetail, PROGRESSING, UPDATE_IN_PROGRESS, find, put,
+};
 
 use super::results::WriteResults;
 use super::summary::StatusSummary;
-use crate::controllers::leaderworkerset::snapshot::{LwsSnapshot, ReportedWrite};
-use crate::model::Lws;
-use crate::plan::Purpose;
-use crate::plan::denial::ApiDenial;
-use crate::plan::events::{Action, Event};
-use crate::status::conditions::{
-    AVAILABLE, ConditionDetail, PROGRESSING, UPDATE_IN_PROGRESS, find, put,
-};
+use crate::snapshot::{LwsSnapshot, ReportedWrite};
 
 /// The reason of the conditions.
 pub(super) const INVALID_TEMPLATE: &str = "InvalidTemplate";

@@ -1,13 +1,12 @@
 //! Reads what the status depends on from the outcome of a LeaderWorkerSet's writes.
 
+use lws_gangs::condition::Prerequisites;
+use lws_model::Lws;
+use lws_plan::denial::ApiDenial;
+use lws_plan::outcome::{Outcome, StepResult};
+use lws_plan::{FailedWrite, Intent, Plan, Purpose, Step, WriteId};
+use lws_status::template_check;
 use serde_json::Value;
-
-use crate::gang_scheduling::condition::Prerequisites;
-use crate::model::Lws;
-use crate::plan::denial::ApiDenial;
-use crate::plan::outcome::{Outcome, StepResult};
-use crate::plan::{FailedWrite, Intent, Plan, Purpose, Step, WriteId};
-use crate::status::template_check;
 
 /// The results of the writes of one reconcile.
 pub(super) struct WriteResults<'a> {

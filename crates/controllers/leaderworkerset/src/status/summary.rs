@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use lws_api::dry_run::DryRunFailure;
 use lws_api::progress::RolloutProgress;
+use lws_model::{Lws, Timers};
+use lws_status::conditions::{self, ConditionDetail, EXHAUSTED};
+use lws_status::message::with_effect;
+use lws_status::progress::exceeded;
+use lws_status::record::Stall;
 
 use super::causes::{Causes, PodCause};
-use crate::model::{Lws, Timers};
-use crate::status::conditions::{self, ConditionDetail, EXHAUSTED};
-use crate::status::message::with_effect;
-use crate::status::progress::exceeded;
-use crate::status::record::Stall;
 
 /// A summary of the groups that does not depend on `groupIdentity`.
 #[derive(Clone, Debug, Default, PartialEq)]

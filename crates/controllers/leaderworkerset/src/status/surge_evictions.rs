@@ -1,23 +1,23 @@
-//! Reports the [surge evictions](crate::policies::disruption::surge_evictions) of a
+//! Reports the [surge evictions](lws_policies::disruption::surge_evictions) of a
 //! LeaderWorkerSet: evictions that wait until a replacement group is available.
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::names::label;
+use lws_model::Timers;
+use lws_model::numbers::count;
+use lws_model::state::replacements::Cause::Eviction;
+use lws_model::state::replacements::{Replacement, State};
+use lws_model::{Cause, Lws};
+use lws_plan::events::{Action, Event};
+use lws_policies::disruption::surge_evictions::{EvictionGroup, SurgeEvictions};
+use lws_resources::int32;
+use lws_status::conditions::{ConditionDetail, SURGE_EVICTION, announce, set_or_remove};
+use lws_status::message::with_detail;
 
 use super::summary::{AVAILABLE, NOT_DEGRADED, StatusSummary, UPDATING};
-use crate::controllers::leaderworkerset::output::LwsStatusInput;
-use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
-use crate::model::Timers;
-use crate::model::numbers::count;
-use crate::model::state::replacements::Cause::Eviction;
-use crate::model::state::replacements::{Replacement, State};
-use crate::model::{Cause, Lws};
-use crate::plan::events::{Action, Event};
-use crate::policies::disruption::surge_evictions::{EvictionGroup, SurgeEvictions};
-use crate::resources::int32;
-use crate::status::conditions::{ConditionDetail, SURGE_EVICTION, announce, set_or_remove};
-use crate::status::message::with_detail;
+use crate::output::LwsStatusInput;
+use crate::snapshot::LwsSnapshot;
 
 const TIMED_OUT: &str = "ReplacementTimedOut";
 const NO_NODES: &str = "has no nodes. Add nodes, or uncordon the drained ones";

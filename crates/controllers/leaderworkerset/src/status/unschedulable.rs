@@ -2,15 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use lws_model::{Cause, Kind, Lws, Pod};
+use lws_policies::capacity::Lack;
+use lws_policies::capacity::pending_groups::{DeviceRequests, PendingGroup};
+use lws_resources::affinity::ties_groups;
+use lws_resources::requests::CLAIMED_DEVICES;
+use lws_status::message::NO_NODE_REMEDY;
+
 use super::causes::Causes;
-use crate::controllers::leaderworkerset::limits::RolloutLimits;
-use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
-use crate::controllers::pending_groups::{DeviceRequests, PendingGroup};
-use crate::model::{Cause, Kind, Lws, Pod};
-use crate::policies::capacity::Lack;
-use crate::resources::affinity::ties_groups;
-use crate::resources::requests::CLAIMED_DEVICES;
-use crate::status::message::NO_NODE_REMEDY;
+use crate::limits::RolloutLimits;
+use crate::snapshot::LwsSnapshot;
 
 /// The remedy for a rollout that waits for quota.
 pub(super) const ROLLOUT_WITHOUT_QUOTA: &str =
@@ -122,9 +123,9 @@ fn partially_scheduled_remedy(lws: &Lws) -> &'static str {
 #[cfg(test)]
 mod tests {
     use lws_api::leaderworkerset::LeaderWorkerSet;
+    use lws_status::message::advises_rollout_in_place;
 
     use super::*;
-    use crate::status::message::advises_rollout_in_place;
 
     #[test]
     fn remedies_for_a_surge_are_recognized_as_advice() {

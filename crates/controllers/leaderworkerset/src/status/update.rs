@@ -5,18 +5,18 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use lws_api::leaderworkerset::LeaderWorkerSetStatus;
 use lws_api::names::label;
 use lws_api::record::{StatusRecord, WriteFailure};
+use lws_model::Lws;
+use lws_model::Timers;
+use lws_plan::events::{Action, Event};
+use lws_status::conditions::{ConditionDetail, UNSCHEDULABLE, announce, find, put};
+use lws_status::progress::{DEADLINE_EXCEEDED, set_not_progressing};
+use lws_status::record::{Observations, since, write_failure};
 
 use super::invalid_template::INVALID_TEMPLATE;
 use super::summary::{AVAILABLE, UPDATING};
-use crate::controllers::leaderworkerset::status::summary::{
+use crate::status::summary::{
     DesiredCondition, NOT_AVAILABLE, NOT_UPDATING, PROGRESSING, StatusSummary,
 };
-use crate::model::Lws;
-use crate::model::Timers;
-use crate::plan::events::{Action, Event};
-use crate::status::conditions::{ConditionDetail, UNSCHEDULABLE, announce, find, put};
-use crate::status::progress::{DEADLINE_EXCEEDED, set_not_progressing};
-use crate::status::record::{Observations, since, write_failure};
 
 /// The desired status and the events to emit once it is written.
 #[derive(Clone, Debug, PartialEq)]
@@ -226,11 +226,10 @@ fn selector(lws: &Lws) -> String {
 
 #[cfg(test)]
 mod tests {
+    use lws_fixtures::{NOW, default_lws, format_conditions, parse_conditions};
+
     use super::*;
-    use crate::controllers::leaderworkerset::status::summary::{
-        AVAILABLE, DEGRADED, NOT_DEGRADED, UPDATING,
-    };
-    use crate::testing::{NOW, default_lws, format_conditions, parse_conditions};
+    use crate::status::summary::{AVAILABLE, DEGRADED, NOT_DEGRADED, UPDATING};
 
     #[test]
     fn transition_time_changes_only_with_the_status() {

@@ -1,9 +1,8 @@
 //! The reasons for which the rollout of a LeaderWorkerSet (LWS) is stopped.
 
+use lws_model::state;
+use lws_plan::metadata_patch::MetadataPatch;
 use serde_json::Value;
-
-use crate::model::state;
-use crate::plan::metadata_patch::MetadataPatch;
 
 /// The reason why a rollout is *stopped*: it replaces no further group, and a scale-up adds groups
 /// of a revision that serves. Failed groups are recreated as usual.

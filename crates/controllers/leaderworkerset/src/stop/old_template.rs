@@ -6,12 +6,12 @@
 // Test: `stopped_rollout_keeps_the_old_template_through_0_replicas`.
 
 use lws_api::names::label;
+use lws_model::Kind;
+use lws_model::Timers;
 
 use super::NewGroups;
 use super::cause::StopCause;
-use crate::controllers::leaderworkerset::context::LwsContext;
-use crate::model::Kind;
-use crate::model::Timers;
+use crate::context::LwsContext;
 
 /// If a paused or stalled rollout is at 0 replicas or being scaled to 0, returns the key of the old
 /// revision to keep and why the rollout is stopped.

@@ -4,14 +4,14 @@
 //! changes a pod template.
 
 use lws_api::names::label;
+use lws_model::state::compute_domain;
+use lws_model::{CompactMap, ComputeDomain, Lws, Meta};
+use lws_resources::compute_domain::needs_domain;
+use lws_resources::stored_revisions::by_key;
 
 use super::revisions::{CurrentRevision, RevisionObject};
-use crate::controllers::leaderworkerset::leader_workload::LeaderWorkload;
-use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
-use crate::controllers::stored_revisions::by_key;
-use crate::model::state::compute_domain;
-use crate::model::{CompactMap, ComputeDomain, Lws, Meta};
-use crate::resources::compute_domain::needs_domain;
+use crate::leader_workload::LeaderWorkload;
+use crate::snapshot::LwsSnapshot;
 
 /// Returns whether the annotation that requests ComputeDomains is *dormant*: it was set while an
 /// earlier controller ran, which ignored it. A dormant annotation takes effect only with the next

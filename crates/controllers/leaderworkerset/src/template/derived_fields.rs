@@ -6,10 +6,10 @@
 //!
 //! All other defaults of a pod template are constants.
 
+use lws_model::json::list_at_mut;
 use serde_json::Value;
 
 use super::list_items::{by_key, key_of};
-use crate::model::json::list_at_mut;
 
 /// Where a pod spec can have images. Each entry has the path of a list, the path within an item,
 /// the image field and the pull policy field.

@@ -13,15 +13,14 @@ use lws_api::names::annotation::{
     UNDONE_VERSION,
 };
 use lws_api::names::label;
+use lws_model::state::compute_domain::{ENABLED, is_per_group};
+use lws_model::{Lws, Pod, Revision};
+use lws_resources::revision::revision_data;
+use lws_resources::stored_revisions::{eligible, placement_of, restore};
+use lws_resources::templates::normalize;
+use lws_resources::to_json;
 use serde::Serialize;
 use serde_json::{Map, Value};
-
-use crate::controllers::stored_revisions::{eligible, placement_of, restore};
-use crate::model::state::compute_domain::{ENABLED, is_per_group};
-use crate::model::{Lws, Pod, Revision};
-use crate::resources::revision::revision_data;
-use crate::resources::to_json;
-use crate::revision::normalize;
 
 /// A revision that a LeaderWorkerSet can roll back to.
 #[derive(Clone, Debug, PartialEq)]

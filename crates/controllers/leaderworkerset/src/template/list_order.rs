@@ -2,10 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use lws_model::json::{list_at_mut, str_at};
+use lws_resources::templates::ds_hash::templates;
 use serde_json::Value;
-
-use crate::model::json::{list_at_mut, str_at};
-use crate::revision::ds_hash::templates;
 
 const CONTAINERS: [&str; 3] = [
     "/spec/containers",
@@ -13,7 +12,7 @@ const CONTAINERS: [&str; 3] = [
     "/spec/ephemeralContainers",
 ];
 
-/// Sorts the volumes and ports in [normalized](crate::revision::normalize) revision data.
+/// Sorts the volumes and ports in [normalized](lws_resources::templates::normalize) revision data.
 pub(super) fn sorted(mut data: Value) -> Value {
     for template in data.get_mut("spec").into_iter().flat_map(templates) {
         sort(template, "/spec/volumes", |volume| {

@@ -8,15 +8,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use lws_api::names::label;
+use lws_model::state::compute_domain::is_per_group;
+use lws_model::{CompactMap, GroupView, Lws, Pod, Revision, Uid, state};
+use lws_plan::ownership::is_named_after;
+use lws_resources::revision::{hash_of, revision_data, revision_name, with_compute_domains};
+use lws_resources::stored_revisions::{by_key, eligible, placement_of, restore};
+use lws_resources::templates::normalize;
 use serde_json::Value;
 
 use super::list_order;
-use crate::controllers::stored_revisions::{by_key, eligible, placement_of, restore};
-use crate::model::state::compute_domain::is_per_group;
-use crate::model::{self, CompactMap, GroupView, Lws, Pod, Revision, Uid, state};
-use crate::plan::ownership::is_named_after;
-use crate::resources::revision::{hash_of, revision_data, revision_name, with_compute_domains};
-use crate::revision::normalize;
 
 /// The reason for creating a revision, reported in the `CreatingRevision` event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -233,7 +233,7 @@ impl DesiredData {
     }
 }
 
-/// Returns whether an update to `revision_key` is a [rollback](model::is_rollback), and which
+/// Returns whether an update to `revision_key` is a [rollback](lws_model::is_rollback), and which
 /// revisions of the `leaders` it rolls back. Revisions are compared by creation time, because a
 /// restored revision gets a new number.
 ///
@@ -266,8 +266,8 @@ pub(crate) fn rollback<'a>(
         .filter(|key| *key != revision_key)
         .collect();
     let target = created(revision_key);
-    let is_rollback = model::is_rollback(old.iter().map(|key| created(key)), target);
-    old.retain(|key| model::was_rolled_back(created(key), target));
+    let is_rollback = lws_model::is_rollback(old.iter().map(|key| created(key)), target);
+    old.retain(|key| lws_model::was_rolled_back(created(key), target));
     Rollback {
         is_rollback,
         rolled_back: old,
@@ -279,7 +279,7 @@ pub(crate) struct Rollback<'a> {
     /// Whether old groups exist, and all their revisions are newer than the revision being rolled
     /// out.
     pub is_rollback: bool,
-    /// The keys of the revisions that the user has [rolled back](model::was_rolled_back) from.
+    /// The keys of the revisions that the user has [rolled back](lws_model::was_rolled_back) from.
     pub rolled_back: BTreeSet<&'a str>,
 }
 

@@ -6,13 +6,14 @@
 
 use std::sync::Arc;
 
+use lws_model::Timers;
+use lws_status::template_check::Rejection;
+
 use super::template_check::{self, with_previous_template, with_template_of};
-use crate::controllers::leaderworkerset::context::LwsContext;
-use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
-use crate::controllers::leaderworkerset::stop::cause::StopCause;
-use crate::controllers::leaderworkerset::stop::old_template;
-use crate::model::Timers;
-use crate::status::template_check::Rejection;
+use crate::context::LwsContext;
+use crate::snapshot::LwsSnapshot;
+use crate::stop::cause::StopCause;
+use crate::stop::old_template;
 
 /// Which template a reconcile applies, and why. If several variants apply, the first wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,7 +23,7 @@ pub(crate) enum TemplateSource {
     /// The old template of a paused or stalled rollout, so that a scale-up from 0 replicas starts
     /// old groups.
     OldAtZeroReplicas(StopCause),
-    /// The template of the [last available revision](crate::policies::capacity::StableRevision). It
+    /// The template of the [last available revision](lws_policies::capacity::StableRevision). It
     /// is used to start another group while the spec's revision is failing.
     Stable,
     /// The previous template, because the rollout waits until a group that is being evicted has a

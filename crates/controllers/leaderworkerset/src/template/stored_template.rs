@@ -10,23 +10,21 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use lws_api::names::label;
 use lws_api::packed::Packed;
+use lws_model::Timers;
+use lws_model::state;
+use lws_plan::Purpose;
+use lws_plan::metadata_patch::MetadataPatch;
+use lws_resources::stored_revisions;
+use lws_resources::templates::normalize;
 use serde_json::{Value, json};
 
 use super::derived_fields::{
     default_pull_policies, default_volume_sources, mirror_service_account,
 };
 use super::list_items::{by_key, items, key_of};
-use crate::controllers::leaderworkerset::context::LwsContext;
-use crate::controllers::leaderworkerset::leader_workload::mutated_write;
-use crate::controllers::leaderworkerset::leader_workload::{
-    LeaderWorkload, TemplateHashes, includes,
-};
-use crate::controllers::stored_revisions;
-use crate::model::Timers;
-use crate::model::state;
-use crate::plan::Purpose;
-use crate::plan::metadata_patch::MetadataPatch;
-use crate::revision::normalize;
+use crate::context::LwsContext;
+use crate::leader_workload::mutated_write;
+use crate::leader_workload::{LeaderWorkload, TemplateHashes, includes};
 
 /// The prefix of the labels and annotations that the controllers add to pod templates.
 const OWN_PREFIX: &str = "leaderworkerset.sigs.k8s.io/";

@@ -5,18 +5,18 @@ use std::sync::Arc;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use lws_api::leaderworkerset::{GroupIdentity, RollingUpdateConfiguration};
 use lws_api::names::label;
+use lws_model::state::compute_domain::is_per_group;
+use lws_model::{Deployment, Kind, Lws};
+use lws_plan::Plan;
+use lws_resources::stored_revisions::{by_key, placement_of, restore};
+use lws_status::template_check::{self, Rejection};
 use serde::Deserialize;
 
-use crate::controllers::leaderworkerset::context::LwsContext;
-use crate::controllers::leaderworkerset::leader_workload::{LeaderWorkload, WorkloadOwnership};
-use crate::controllers::leaderworkerset::ordinal::groups::effective_partition;
-use crate::controllers::leaderworkerset::ownership::claims::with_stored_templates;
-use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
-use crate::controllers::stored_revisions::{by_key, placement_of, restore};
-use crate::model::state::compute_domain::is_per_group;
-use crate::model::{Deployment, Kind, Lws};
-use crate::plan::Plan;
-use crate::status::template_check::{self, Rejection};
+use crate::context::LwsContext;
+use crate::leader_workload::{LeaderWorkload, WorkloadOwnership};
+use crate::ordinal::groups::effective_partition;
+use crate::ownership::claims::with_stored_templates;
+use crate::snapshot::LwsSnapshot;
 
 /// Returns whether the template needs a server-side dry run.
 pub(crate) fn is_needed(context: &LwsContext<'_>) -> bool {

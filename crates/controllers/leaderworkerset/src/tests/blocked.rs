@@ -1,21 +1,21 @@
 //! Reconciles that cannot write the leader StatefulSet.
 //!
 //! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default. A
-//! string such as `"OOn"` has one [`GroupLetter`](crate::testing::GroupLetter) per group.
+//! string such as `"OOn"` has one [`GroupLetter`](lws_fixtures::GroupLetter) per group.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use lws_api::names::label;
-use serde_json::{Value, json};
-
-use super::fixture::{Replicas, as_stored, reconcile, running, without_children};
-use crate::controllers::leaderworkerset::LwsSnapshot;
-use crate::plan::ownership::leader_selector;
-use crate::testing::{
+use lws_fixtures::{
     cached_map, controlled_by, decode, deletes_only_if_unchanged, demo, demo_with, deployment,
     leader_claim, leader_sts, merged, stateful_set,
 };
+use lws_plan::ownership::leader_selector;
+use serde_json::{Value, json};
+
+use super::fixture::{Replicas, as_stored, reconcile, running, without_children};
+use crate::LwsSnapshot;
 
 /// Returns an LWS whose name is taken by a StatefulSet.
 fn with_sts(metadata: Value, selector: Value) -> LwsSnapshot {
@@ -32,7 +32,7 @@ fn with_sts(metadata: Value, selector: Value) -> LwsSnapshot {
 }
 
 fn matching_selector() -> Value {
-    json!(leader_selector(&crate::model::ObjectKey::new("ns", "demo")))
+    json!(leader_selector(&lws_model::ObjectKey::new("ns", "demo")))
 }
 
 #[test]
@@ -67,7 +67,7 @@ fn orphaned_stateful_set_is_adopted() {
     assert_eq!(owner["uid"], "demo-uid");
     assert_eq!(owner["controller"], true);
     assert_eq!(owner["blockOwnerDeletion"], true);
-    let crate::plan::Intent::Apply { precondition, .. } = &result.plan.plan.steps[2].intent else {
+    let lws_plan::Intent::Apply { precondition, .. } = &result.plan.plan.steps[2].intent else {
         panic!("no apply")
     };
     assert_eq!(precondition.uid.as_str(), "demo-workload-uid");

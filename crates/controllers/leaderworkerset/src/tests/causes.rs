@@ -6,21 +6,21 @@
 use std::sync::Arc;
 
 use lws_api::names::GROUP_READY;
+use lws_cache::Cache;
+use lws_fixtures::{
+    Builder, CacheExt, at, decode, demo, key, leader, node, parse_conditions, worker, worker_sts,
+};
+use lws_model::{Deployment, Kind, Pod};
+use lws_resources::leader_deployment::{DeploymentParameters, leader_deployment};
+use lws_resources::leader_template::LeaderTemplate;
+use lws_resources::service::shared_service;
+use lws_status::conditions::find;
 use serde_json::{Value, json};
 
 use super::fixture::{
     as_stored, key_of, leader_sts, reconcile_at, revision, store_status, stored_service,
 };
-use crate::cache::Cache;
-use crate::controllers::leaderworkerset::{CreateFailure, LwsSnapshot, observe};
-use crate::model::{Deployment, Kind, Pod};
-use crate::resources::leader_deployment::{DeploymentParameters, leader_deployment};
-use crate::resources::leader_template::LeaderTemplate;
-use crate::resources::service::shared_service;
-use crate::status::conditions::find;
-use crate::testing::{
-    Builder, CacheExt, at, decode, demo, key, leader, node, parse_conditions, worker, worker_sts,
-};
+use crate::{CreateFailure, LwsSnapshot, observe};
 
 const NO_GPUS: &str = "0/3 nodes are available: 3 Insufficient nvidia.com/gpu.";
 

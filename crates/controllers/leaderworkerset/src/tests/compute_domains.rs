@@ -6,17 +6,17 @@ use std::sync::Arc;
 
 use lws_api::names::GPU_RESOURCE;
 use lws_api::names::annotation::{AUTO_COMPUTE_DOMAIN, COMPUTE_DOMAIN_PREFIX};
+use lws_fixtures::{Builder, cached_map, demo};
+use lws_model::{ComputeDomain, Lws};
 use serde_json::{Value, json};
 
 use super::fixture::{
     Replicas, change_leader_sts, key_of, leader_sts, reconcile, revision, two_ready_groups,
 };
-use crate::controllers::leaderworkerset::LwsSnapshot;
-use crate::controllers::leaderworkerset::context::LwsContext;
-use crate::controllers::leaderworkerset::template::history::{entries, undo_patch};
-use crate::controllers::leaderworkerset::template::template_check::with_previous_template;
-use crate::model::{ComputeDomain, Lws};
-use crate::testing::{Builder, cached_map, demo};
+use crate::LwsSnapshot;
+use crate::context::LwsContext;
+use crate::template::history::{entries, undo_patch};
+use crate::template::template_check::with_previous_template;
 
 fn plain() -> Builder<Lws> {
     let containers = json!([{"name": "w", "resources": {"limits": {GPU_RESOURCE: "4"}}}]);

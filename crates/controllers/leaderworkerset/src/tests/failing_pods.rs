@@ -4,17 +4,17 @@
 
 use std::sync::Arc;
 
+use lws_cache::Cache;
+use lws_fixtures::evictions::{cluster, with_surge_eviction};
+use lws_fixtures::{Builder, CacheExt, NOW, at, default_lws, demo, key, worker};
+use lws_model::Pod;
+use lws_plan::events::EventType;
+use lws_policies::disruption::surge_evictions::SurgeEvictions;
+use lws_status::conditions::{PODS_FAILING, RECONCILING, find};
 use serde_json::{Value, json};
 
 use super::fixture::{Reconciled, Replicas, key_of, reconcile, running, store_status};
-use crate::cache::Cache;
-use crate::controllers::leaderworkerset::{LwsSnapshot, observe};
-use crate::model::Pod;
-use crate::plan::events::EventType;
-use crate::policies::disruption::surge_evictions::SurgeEvictions;
-use crate::policies::disruption::surge_evictions::tests::{cluster, with_surge_eviction};
-use crate::status::conditions::{PODS_FAILING, RECONCILING, find};
-use crate::testing::{Builder, CacheExt, NOW, at, default_lws, demo, key, worker};
+use crate::{LwsSnapshot, observe};
 
 fn waiting(list: &str, reason: &str) -> Builder<Pod> {
     let state = json!({"waiting": {"reason": reason, "message": "why"}});
@@ -126,7 +126,7 @@ fn crashes_are_a_loop_only_if_the_current_revision_repeats_them_without_recoveri
         let patch = json!({"reason": reason, "container": null, "exitCode": null});
         twice
             .clone()
-            .map(|it| crate::testing::merged(it, patch.clone()))
+            .map(|it| lws_fixtures::merged(it, patch.clone()))
     };
     for (failures, expected) in [
         (twice.clone(), "CrashLoop"),

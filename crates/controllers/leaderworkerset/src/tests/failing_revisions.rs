@@ -5,21 +5,21 @@
 use std::sync::Arc;
 
 use lws_api::names::annotation;
+use lws_cache::Cache;
+use lws_fixtures::evictions::{cluster, with_surge_eviction};
+use lws_fixtures::*;
+use lws_model::Timers;
+use lws_model::unsupported::Unsupported;
+use lws_model::{Lws, Pod, StatefulSet};
+use lws_policies::disruption::surge_evictions::SurgeEvictions;
+use lws_status::template_check::Rejection;
 use serde_json::{Value, json};
 
 use super::fixture::{reconcile, revision};
-use crate::cache::Cache;
-use crate::controllers::leaderworkerset::context::LwsContext;
-use crate::controllers::leaderworkerset::stop::cause::StopCause;
-use crate::controllers::leaderworkerset::template::selection::{TemplateSource, select};
-use crate::controllers::leaderworkerset::{LwsSnapshot, observe};
-use crate::model::Timers;
-use crate::model::unsupported::Unsupported;
-use crate::model::{Lws, Pod, StatefulSet};
-use crate::policies::disruption::surge_evictions::SurgeEvictions;
-use crate::policies::disruption::surge_evictions::tests::{cluster, with_surge_eviction};
-use crate::status::template_check::Rejection;
-use crate::testing::*;
+use crate::context::LwsContext;
+use crate::stop::cause::StopCause;
+use crate::template::selection::{TemplateSource, select};
+use crate::{LwsSnapshot, observe};
 
 fn set(failing: Value) -> Builder<Lws> {
     with_surge_eviction(1)
@@ -479,7 +479,10 @@ fn first_reason_that_applies_selects_the_template() {
             let decoded = json!({"leaderWorkerTemplate": {}});
             Arc::make_mut(&mut snapshot.lws).unsupported = Unsupported::find(&stored, &decoded);
         }
-        let rejection = has(Reason::Rejected).then(Rejection::permanent);
+        let rejection = has(Reason::Rejected).then(|| Rejection {
+            message: String::new(),
+            is_permanent: true,
+        });
         select(
             &LwsContext::new(&snapshot).unwrap(),
             rejection.as_ref(),

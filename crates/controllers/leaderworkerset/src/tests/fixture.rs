@@ -4,22 +4,21 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use serde_json::{Value, json};
-
-use crate::controllers::leaderworkerset::limits::RolloutLimits;
-use crate::controllers::leaderworkerset::{LwsPlan, LwsSnapshot, StatusPlan, plan, plan_status};
-use crate::model::{Lws, Revision, Service, StatefulSet};
-use crate::plan::executor::{Executor, Request};
-use crate::plan::outcome::{Failure, Outcome};
-use crate::plan::{Intent, Reason, Step};
-use crate::resources;
-use crate::resources::leader_sts::LeaderSts;
-use crate::resources::leader_template::LeaderTemplate;
-use crate::resources::revision::{hash_of, revision_data};
-use crate::testing::{
+use lws_fixtures::{
     Builder, StepExt, at, decode, default_lws, format_step_with_reason, leader, parse_groups,
     worker_sts,
 };
+use lws_model::{Lws, Revision, Service, StatefulSet};
+use lws_plan::executor::{Executor, Request};
+use lws_plan::outcome::{Failure, Outcome};
+use lws_plan::{Intent, Reason, Step};
+use lws_resources::leader_sts::LeaderSts;
+use lws_resources::leader_template::LeaderTemplate;
+use lws_resources::revision::{hash_of, revision_data};
+use serde_json::{Value, json};
+
+use crate::limits::RolloutLimits;
+use crate::{LwsPlan, LwsSnapshot, StatusPlan, plan, plan_status};
 
 /// The replica count of a leader StatefulSet, for `Replicas(4).partition(3)`.
 pub(crate) struct Replicas(pub u32);
@@ -37,8 +36,8 @@ pub(crate) fn key_of(lws: &Lws) -> String {
 }
 
 fn data_of(lws: &Lws) -> Value {
-    let has_domains = crate::model::state::compute_domain::is_per_group(&lws.meta);
-    resources::revision::with_compute_domains(revision_data(&lws.spec), has_domains)
+    let has_domains = lws_model::state::compute_domain::is_per_group(&lws.meta);
+    lws_resources::revision::with_compute_domains(revision_data(&lws.spec), has_domains)
 }
 
 /// Returns a snapshot of an LWS without children.
@@ -86,13 +85,13 @@ pub(crate) fn without_children(lws: Lws) -> LwsSnapshot {
 /// Returns a snapshot with a revision, a Service, a leader StatefulSet and groups.
 ///
 /// `current` is the StatefulSet's `(replicas, partition)`. `groups` is a string of
-/// [`GroupLetter`](crate::testing::GroupLetter)s.
+/// [`GroupLetter`](lws_fixtures::GroupLetter)s.
 pub(crate) fn running(lws: Lws, current: (u32, u32), groups: &str) -> LwsSnapshot {
     let mut snapshot = without_children(lws);
     let lws = snapshot.lws.clone();
     snapshot.leader_sts = Some(Arc::new(leader_sts(&lws, &key_of(&lws), current)));
     snapshot.service = Some(Arc::new(stored_service(
-        resources::service::shared_service(&lws),
+        lws_resources::service::shared_service(&lws),
     )));
     snapshot.revisions = vec![revision(&lws, &key_of(&lws), 1)];
     for (index, group) in parse_groups(groups) {
@@ -148,7 +147,7 @@ pub(crate) fn leader_sts(
         partition,
         ..LeaderSts::new(LeaderTemplate::new(lws, revision_key), desired_replicas)
     };
-    let mut object = as_stored(resources::leader_sts::leader_sts(&sts));
+    let mut object = as_stored(lws_resources::leader_sts::leader_sts(&sts));
     object["status"] = json!({"replicas": replicas, "observedGeneration": 1});
     decode(object)
 }
@@ -174,7 +173,7 @@ pub(crate) fn stored_service(object: Value) -> Service {
 
 pub(crate) fn revision(lws: &Lws, key: &str, number: i64) -> Arc<Revision> {
     let name = format!("demo-{key}-{number}");
-    let object = resources::revision::revision(lws, &name, key, number, &data_of(lws));
+    let object = lws_resources::revision::revision(lws, &name, key, number, &data_of(lws));
     Builder::from_json(object)
         .uid(&format!("{name}-uid"))
         .shared()
@@ -311,7 +310,7 @@ pub(crate) fn reconcile_with(
     reconcile_at(snapshot, 0, fails)
 }
 
-/// Runs [`reconcile_with`] `seconds` after [`NOW`](crate::testing::NOW).
+/// Runs [`reconcile_with`] `seconds` after [`NOW`](lws_fixtures::NOW).
 pub(crate) fn reconcile_at(
     snapshot: &LwsSnapshot,
     seconds: i64,

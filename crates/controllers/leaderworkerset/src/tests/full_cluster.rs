@@ -6,20 +6,20 @@
 use std::sync::Arc;
 
 use lws_api::names::annotation;
-use serde_json::{Value, json};
-
-use super::fixture::{Reconciled, key_of, limits_for, reconcile_at, running};
-use crate::cache::Cache;
-use crate::controllers::leaderworkerset::ordinal::groups::sts_state;
-use crate::controllers::leaderworkerset::snapshot::shortfall::Shortfall;
-use crate::controllers::leaderworkerset::{CreateFailure, LwsSnapshot, observe};
-use crate::model::{Kind, Pod, Timers};
-use crate::plan::{Reason, Step};
-use crate::status::conditions::find_true;
-use crate::testing::{
+use lws_cache::Cache;
+use lws_fixtures::{
     Builder, CacheExt, NOW, assert_requires_current, at, default_lws, deletes_only_if_unchanged,
     demo, key, leader, leader_sts, worker, worker_sts,
 };
+use lws_model::{Kind, Pod, Timers};
+use lws_plan::{Reason, Step};
+use lws_status::conditions::find_true;
+use serde_json::{Value, json};
+
+use super::fixture::{Reconciled, key_of, limits_for, reconcile_at, running};
+use crate::ordinal::groups::sts_state;
+use crate::snapshot::shortfall::Shortfall;
+use crate::{CreateFailure, LwsSnapshot, observe};
 
 const OVER_QUOTA: (&str, &str, &str) = ("QuotaExceeded", "True", "QuotaExceeded");
 const FAILING: (&str, &str, &str) = ("ReplicaFailure", "True", "FailedCreate");
@@ -309,8 +309,8 @@ fn only_a_lasting_rejection_moves_a_missing_leader_to_the_new_template() {
         let status = &mut Arc::make_mut(&mut snapshot.lws).status;
         status.ever_available_revisions = vec![was_available.to_owned()];
         if status.record.write_failure.is_some() {
-            let failure = crate::status::conditions::ConditionDetail::new("FailedCreate", message);
-            status.record.write_failure = Some(crate::status::record::write_failure(&failure));
+            let failure = lws_status::conditions::ConditionDetail::new("FailedCreate", message);
+            status.record.write_failure = Some(lws_status::record::write_failure(&failure));
         }
         let sts = snapshot.leader_sts.as_deref().unwrap();
         let state = sts_state(&snapshot, sts, limits_for(2), "new", &Timers::new(NOW));

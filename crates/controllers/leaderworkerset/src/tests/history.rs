@@ -1,23 +1,21 @@
 //! `revisionHistoryLimit`, revision numbers, change causes and undo.
 //!
 //! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default. A
-//! string such as `"OOn"` has one [`GroupLetter`](crate::testing::GroupLetter) per group.
+//! string such as `"OOn"` has one [`GroupLetter`](lws_fixtures::GroupLetter) per group.
 
 use std::sync::Arc;
 
 use lws_api::names::annotation::{CHANGE_CAUSE, EXCLUSIVE_TOPOLOGY};
 use lws_api::names::label;
+use lws_fixtures::{NOW, StepExt, cached_map, decode, deletes_only_if_unchanged, demo, demo_with};
+use lws_model::Lws;
+use lws_plan::Reason;
 use serde_json::{Value, json};
 
 use super::fixture::{
     Replicas, add_group, converged, key_of, reconcile, revision, running, two_ready_groups,
 };
-use crate::controllers::leaderworkerset::template::history::{entries, undo_patch};
-use crate::model::Lws;
-use crate::plan::Reason;
-use crate::testing::{
-    NOW, StepExt, cached_map, decode, deletes_only_if_unchanged, demo, demo_with,
-};
+use crate::template::history::{entries, undo_patch};
 
 fn with_size(size: i64) -> Lws {
     demo_with(json!({"spec": {"leaderWorkerTemplate": {"size": size}}}))

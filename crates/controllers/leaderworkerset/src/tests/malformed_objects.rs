@@ -1,15 +1,15 @@
 //! Reconciles of objects with arbitrary numbers, labels and annotations.
 //!
 //! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default. A
-//! string such as `"OOn"` has one [`GroupLetter`](crate::testing::GroupLetter) per group.
+//! string such as `"OOn"` has one [`GroupLetter`](lws_fixtures::GroupLetter) per group.
 
 use std::sync::Arc;
 
+use lws_fixtures::{cached_map, demo_with, pod};
 use proptest::prelude::*;
 use serde_json::json;
 
 use super::fixture::{Replicas, reconcile, running};
-use crate::testing::{cached_map, demo_with, pod};
 
 fn text() -> impl Strategy<Value = String> {
     prop_oneof![

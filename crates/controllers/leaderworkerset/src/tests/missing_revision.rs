@@ -5,14 +5,14 @@
 use std::sync::Arc;
 
 use lws_api::names::label;
+use lws_fixtures::{decode, default_lws, demo_with};
+use lws_model::Lws;
+use lws_resources::leader_sts::{LeaderSts, leader_sts};
+use lws_resources::leader_template::LeaderTemplate;
 use serde_json::{Value, json};
 
 use super::fixture::{Replicas, as_stored, key_of, reconcile, two_ready_groups};
-use crate::controllers::leaderworkerset::LwsSnapshot;
-use crate::model::Lws;
-use crate::resources::leader_sts::{LeaderSts, leader_sts};
-use crate::resources::leader_template::LeaderTemplate;
-use crate::testing::{decode, default_lws, demo_with};
+use crate::LwsSnapshot;
 
 /// Returns a snapshot whose leader StatefulSet is `stored`, labeled with an unknown revision.
 fn with_unknown_revision(stored: Value) -> LwsSnapshot {

@@ -5,6 +5,9 @@ use std::time::Duration;
 
 use lws_api::names::{annotation, label};
 use lws_api::packed::Packed;
+use lws_fixtures::{NOW, default_lws, demo_with, failure};
+use lws_plan::executor::{Executor, Request};
+use lws_plan::outcome::ErrorKind;
 use serde_json::{Value, json};
 
 use super::fixture::{
@@ -12,10 +15,7 @@ use super::fixture::{
     running, two_ready_groups,
 };
 use super::rollouts::{applied, set_entry};
-use crate::controllers::leaderworkerset::{LwsSnapshot, MutatedField, plan, plan_status};
-use crate::plan::executor::{Executor, Request};
-use crate::plan::outcome::ErrorKind;
-use crate::testing::{NOW, default_lws, demo_with, failure};
+use crate::{LwsSnapshot, MutatedField, plan, plan_status};
 
 const IMAGE: &str = "/spec/template/spec/containers/0/image";
 

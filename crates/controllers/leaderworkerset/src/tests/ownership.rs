@@ -11,23 +11,23 @@ use std::sync::Arc;
 
 use lws_api::names::{REPLACEMENT_GATE, annotation, ds_annotation, ds_label, label};
 use lws_api::packed::Packed;
-use serde_json::{Value, json};
-
-use super::fixture::{Replicas, leader_sts, reconcile, running};
-use crate::cache::Cache;
-use crate::controllers::claim_retention;
-use crate::controllers::leaderworkerset::ownership::claims;
-use crate::controllers::leaderworkerset::{incomplete_owners, observe, plan};
-use crate::model::StatefulSet;
-use crate::model::{Kind, Lws, Pod};
-use crate::plan::ownership::{has_foreign_workload, is_named_after, is_worker_sts};
-use crate::plan::{Intent, OnError, Reason, Step};
-use crate::resources::service::{replica_service, shared_service};
-use crate::resources::worker_sts::{WorkerSts, worker_sts};
-use crate::testing::{
+use lws_cache::Cache;
+use lws_fixtures::{
     CacheExt, NOW, StepExt, assert_requires_current, cached_map, controlled_by, decode,
     default_lws, demo_with, deployment, disaggregated_set, leader, merged, replica_set,
 };
+use lws_model::StatefulSet;
+use lws_model::{Kind, Lws, Pod};
+use lws_plan::ownership::{has_foreign_workload, is_named_after, is_worker_sts};
+use lws_plan::{Intent, OnError, Reason, Step};
+use lws_policies::claim_retention;
+use lws_resources::service::{replica_service, shared_service};
+use lws_resources::worker_sts::{WorkerSts, worker_sts};
+use serde_json::{Value, json};
+
+use super::fixture::{Replicas, leader_sts, reconcile, running};
+use crate::ownership::claims;
+use crate::{incomplete_owners, observe, plan};
 
 const APPLY_SET: &str = "applyset.kubernetes.io/part-of";
 
@@ -94,7 +94,7 @@ fn step_for(kind: Kind, object: &Value) -> Option<Step> {
 
 /// Adds `object` to the cache, and returns the write to it.
 fn step_in(mut cache: Cache, kind: Kind, object: &Value) -> Option<Step> {
-    cache.put_json(kind, object.clone());
+    lws_fixtures::put_json(&mut cache, kind, object.clone());
     let steps = plan(&observe(default_lws().key(), &cache).unwrap(), NOW)
         .plan
         .steps;
@@ -125,7 +125,7 @@ fn claim_gets_the_labels_of_its_template_once() {
         step_in(cache, Kind::PersistentVolumeClaim, claim).map(|step| step.body())
     };
     for claim in [
-        crate::testing::leader_claim("demo").json(),
+        lws_fixtures::leader_claim("demo").json(),
         labeled("data-demo-0-1", "0"),
     ] {
         let patch = patch_of(&claim).unwrap();
@@ -420,7 +420,7 @@ fn rollout_waits_for_the_repair_of_a_live_worker_stateful_set_that_deletes_claim
         workers("0", "r"),
         json!({"metadata": {"labels": {APPLY_SET: "a"}}}),
     );
-    let terminating = merged(deleting.clone(), crate::testing::terminating());
+    let terminating = merged(deleting.clone(), lws_fixtures::terminating());
     for (case, sts, expected) in [
         ("deletes claims", deleting, Some(OnError::SkipToStatus)),
         ("only a label", tracked, Some(OnError::Continue)),
@@ -542,7 +542,7 @@ fn orphan_is_kept_while_the_leader_workload_is_foreign() {
     let orphan = owned_by(workers("1", "r"), Value::Null);
     assert!(step_for(Kind::StatefulSet, &orphan).is_some());
     let mut cache = cache_with(lws_with_claim("1Gi"));
-    cache.put(crate::testing::leader_sts("demo").controlled_by("Database", "db", "db-uid"));
+    cache.put(lws_fixtures::leader_sts("demo").controlled_by("Database", "db", "db-uid"));
     assert_eq!(step_in(cache, Kind::StatefulSet, &orphan), None);
 }
 

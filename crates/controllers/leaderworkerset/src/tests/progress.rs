@@ -1,21 +1,21 @@
 //! `minReadySeconds` and `progressDeadlineSeconds` with `groupIdentity: Ordinal`.
 //!
 //! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default. A
-//! string such as `"OOn"` has one [`GroupLetter`](crate::testing::GroupLetter) per group.
+//! string such as `"OOn"` has one [`GroupLetter`](lws_fixtures::GroupLetter) per group.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use lws_api::names::annotation::{PAUSED, REPLICAS, ROLLOUT_STALLED};
 use lws_api::names::label;
+use lws_fixtures::{NOW, cached_map, demo_with};
 use serde_json::json;
 
 use super::fixture::{
     Replicas, change_leader_sts, converged, key_of, leader_sts, reconcile, reconcile_at, revision,
     running, store_status, two_ready_groups,
 };
-use crate::controllers::leaderworkerset::LwsSnapshot;
-use crate::testing::{NOW, cached_map, demo_with};
+use crate::LwsSnapshot;
 
 /// Makes a group become available `seconds` from now.
 fn available_in(mut snapshot: LwsSnapshot, group: usize, seconds: u64) -> LwsSnapshot {

@@ -1,23 +1,23 @@
 //! Creation of the children of a LeaderWorkerSet, and applies of its leader StatefulSet.
 //!
 //! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default. A
-//! string such as `"OOn"` has one [`GroupLetter`](crate::testing::GroupLetter) per group.
+//! string such as `"OOn"` has one [`GroupLetter`](lws_fixtures::GroupLetter) per group.
 
 use std::sync::Arc;
 
 use lws_api::names::annotation::POD_TERMINATION_POLICY;
 use lws_api::names::label;
+use lws_fixtures::{NOW, cached_map, default_lws, demo_with, failure, rejecting};
+use lws_plan::executor::Request;
+use lws_plan::outcome::ErrorKind;
+use lws_plan::{Intent, Reason};
 use serde_json::{Value, json};
 
 use super::fixture::{
     Reconciled, Replicas, change_leader_sts, key_of, reconcile, reconcile_with, running,
     steady_state, two_ready_groups, without_children,
 };
-use crate::controllers::leaderworkerset::{LwsSnapshot, plan};
-use crate::plan::executor::Request;
-use crate::plan::outcome::ErrorKind;
-use crate::plan::{Intent, Reason};
-use crate::testing::{NOW, cached_map, default_lws, demo_with, failure, rejecting};
+use crate::{LwsSnapshot, plan};
 
 #[test]
 fn first_reconcile_creates_all_children_in_order() {
@@ -65,7 +65,7 @@ fn steady_state_causes_no_writes() {
 
 #[test]
 fn any_change_to_the_stateful_set_triggers_an_apply() {
-    let writes_after = |change: fn(&mut crate::model::StatefulSet)| {
+    let writes_after = |change: fn(&mut lws_model::StatefulSet)| {
         let mut snapshot = steady_state();
         change_leader_sts(&mut snapshot, change);
         reconcile(&snapshot).writes()

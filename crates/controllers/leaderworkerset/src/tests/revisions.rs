@@ -2,22 +2,22 @@
 //! `<revision>/<group index>`.
 //!
 //! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default. A
-//! string such as `"OOn"` has one [`GroupLetter`](crate::testing::GroupLetter) per group.
+//! string such as `"OOn"` has one [`GroupLetter`](lws_fixtures::GroupLetter) per group.
 
 use std::sync::Arc;
 
 use lws_api::names::annotation::GROUP_RESTART_COUNTS;
+use lws_fixtures::{StepExt, default_lws, demo_with, failure, rejecting};
+use lws_plan::executor::Request;
+use lws_plan::outcome::ErrorKind;
 use serde_json::{Value, json};
 
 use super::fixture::{
     Replicas, change_leader_sts, converged, key_of, reconcile, reconcile_with, revision, running,
     steady_state, two_ready_groups,
 };
-use crate::controllers::leaderworkerset::LwsSnapshot;
-use crate::controllers::leaderworkerset::context::LwsContext;
-use crate::plan::executor::Request;
-use crate::plan::outcome::ErrorKind;
-use crate::testing::{StepExt, default_lws, demo_with, failure, rejecting};
+use crate::LwsSnapshot;
+use crate::context::LwsContext;
 
 /// After a controller failover, a stale LeaderWorkerSet in the cache looks like a rollback.
 #[test]
@@ -128,8 +128,7 @@ fn restart_counts_are_pruned_before_scaling_down() {
         result.body("LeaderWorkerSet")["metadata"]["annotations"][GROUP_RESTART_COUNTS],
         format!(r#"{{"{key}/0":1}}"#)
     );
-    let crate::plan::Intent::Patch { precondition, .. } = &result.status_plan.steps[0].intent
-    else {
+    let lws_plan::Intent::Patch { precondition, .. } = &result.status_plan.steps[0].intent else {
         panic!("no status")
     };
     assert_eq!(
@@ -213,7 +212,7 @@ fn revisions_stay_while_the_partition_blocks_groups() {
 
 #[test]
 fn revisions_stay_until_the_stateful_set_completes_its_rollout() {
-    let behind: [fn(&mut crate::model::StatefulSet); 2] = [
+    let behind: [fn(&mut lws_model::StatefulSet); 2] = [
         |sts| sts.status.current_revision = "before".into(),
         |sts| sts.status.observed_generation = 0,
     ];

@@ -1,21 +1,21 @@
 //! The writes and events of rollouts with `groupIdentity: Ordinal`.
 //!
 //! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default. A
-//! string such as `"OOn"` has one [`GroupLetter`](crate::testing::GroupLetter) per group.
+//! string such as `"OOn"` has one [`GroupLetter`](lws_fixtures::GroupLetter) per group.
 
 use std::sync::Arc;
 
 use lws_api::names::{annotation, label};
+use lws_fixtures::{GroupLetter, NOW, cached_map, default_lws, demo, demo_with, format_groups};
+use lws_model::CompactMap;
+use lws_model::Timers;
+use lws_plan::Intent;
+use lws_resources::string_map;
 use serde_json::json;
 
 use super::fixture::{Replicas, change_leader_sts, key_of, reconcile, running, two_ready_groups};
-use crate::controllers::leaderworkerset::LwsSnapshot;
-use crate::controllers::leaderworkerset::ordinal::groups;
-use crate::model::CompactMap;
-use crate::model::Timers;
-use crate::plan::Intent;
-use crate::resources::string_map;
-use crate::testing::{GroupLetter, NOW, cached_map, default_lws, demo, demo_with, format_groups};
+use crate::LwsSnapshot;
+use crate::ordinal::groups;
 
 #[test]
 fn template_change_starts_a_rollout() {

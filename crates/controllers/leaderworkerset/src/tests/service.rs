@@ -6,14 +6,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lws_api::names::label;
+use lws_fixtures::{controlled_by, demo_with, merged};
+use lws_resources::service::shared_service;
 use serde_json::{Value, json};
 
 use super::fixture::{
     Replicas, converged, reconcile, steady_state, stored_service, two_ready_groups,
 };
-use crate::controllers::leaderworkerset::LwsSnapshot;
-use crate::resources::service::shared_service;
-use crate::testing::{controlled_by, demo_with, merged};
+use crate::LwsSnapshot;
 
 /// Returns a converged LWS whose Service has `patch` merged in.
 fn with_service(patch: Value) -> LwsSnapshot {
@@ -41,8 +41,7 @@ fn changed_service_is_repaired_with_preconditions() {
     ] {
         let result = reconcile(&with_service(patch));
         assert_eq!(result.writes(), ["patch Service service_differs"]);
-        let crate::plan::Intent::Patch { precondition, .. } = &result.plan.plan.steps[0].intent
-        else {
+        let lws_plan::Intent::Patch { precondition, .. } = &result.plan.plan.steps[0].intent else {
             panic!("no patch")
         };
         assert_eq!(

@@ -2,18 +2,16 @@
 
 use std::sync::Arc;
 
+use lws_cache::Cache;
+use lws_fixtures::{StepExt, assert_requires_current, default_lws, demo_with, executed};
+use lws_model::{Kind, Timers};
+use lws_plan::Reason;
+use lws_policies::disruption::budget::DisruptionBudgets;
 use serde_json::json;
 
 use super::fixture::{Replicas, reconcile, revision, running, steady_state, two_ready_groups};
 use super::rollouts::applied;
-use crate::cache::Cache;
-use crate::controllers::leaderworkerset::LwsSnapshot;
-use crate::model::Kind;
-use crate::plan::Reason;
-use crate::policies::disruption::budget::DisruptionBudgets;
-use crate::testing::{
-    CacheExt, StepExt, assert_requires_current, default_lws, demo_with, executed,
-};
+use crate::LwsSnapshot;
 
 #[track_caller]
 fn assert_requires_current_spec(snapshot: &LwsSnapshot, reason: Reason) {
@@ -54,10 +52,10 @@ fn added_disruption_budget_is_not_deleted() {
     let spec = json!({"disruptionPolicy": {"maxUnavailable": 1}});
     let newer = Arc::new(demo_with(json!({"spec": spec})));
     let mut cache = Cache::default();
-    let creation = DisruptionBudgets::for_lws(&newer, &cache)
-        .unwrap()
-        .plan(|_| Some(2));
-    cache.put_json(Kind::PodDisruptionBudget, creation[0].body());
+    let budgets = DisruptionBudgets::for_lws(&newer, &cache).unwrap();
+    let mut writes = budgets.writes(|_| Some(2), &Timers::new(lws_fixtures::NOW));
+    let creation = budgets.step(writes.remove(0));
+    lws_fixtures::put_json(&mut cache, Kind::PodDisruptionBudget, creation.body());
     let mut snapshot = steady_state();
     snapshot.pdbs = DisruptionBudgets::for_lws(&snapshot.lws, &cache);
     assert_requires_current_spec(&snapshot, Reason::PdbObsolete);

@@ -1,25 +1,25 @@
 //! Group states and conditions with `groupIdentity: Ordinal`.
 //!
 //! The fixture is [`default_lws`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods. A
-//! string such as `"OOn"` has one [`GroupLetter`](crate::testing::GroupLetter) per group.
+//! string such as `"OOn"` has one [`GroupLetter`](lws_fixtures::GroupLetter) per group.
 
 use std::sync::Arc;
 
 use lws_api::names::annotation;
+use lws_cache::Cache;
+use lws_fixtures::{CacheExt, NOW, StepExt, cached_map, default_lws, demo, pod, rejecting};
+use lws_model::Timers;
+use lws_model::{Kind, Phase, Pod, StatefulSet};
+use lws_plan::outcome::{Outcome, StepResult};
+use lws_status::conditions::find_true;
 use serde_json::{Value, json};
 
 use super::fixture::{
     Replicas, add_group, converged, key_of, reconcile, reconcile_at, reconcile_with, running,
     steady_state, store_status, two_ready_groups,
 };
-use crate::cache::Cache;
-use crate::controllers::leaderworkerset::ordinal::groups::{self, OrdinalGroup};
-use crate::controllers::leaderworkerset::{CreateFailure, LwsSnapshot, observe, plan, plan_status};
-use crate::model::Timers;
-use crate::model::{Kind, Phase, Pod, StatefulSet};
-use crate::plan::outcome::{Outcome, StepResult};
-use crate::status::conditions::find_true;
-use crate::testing::{CacheExt, NOW, StepExt, cached_map, default_lws, demo, pod, rejecting};
+use crate::ordinal::groups::{self, OrdinalGroup};
+use crate::{CreateFailure, LwsSnapshot, observe, plan, plan_status};
 
 fn groups_of(snapshot: &LwsSnapshot) -> Vec<OrdinalGroup> {
     groups::groups(

@@ -4,28 +4,49 @@
 use jiff::Timestamp;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{annotation, ds_label, label};
+use lws_cache::Cache;
+use lws_fixtures::evictions::{cluster, store, with_surge_eviction};
+use lws_fixtures::{
+    Builder, CacheExt, NOW, at, demo, leader, leader_sts, lws, node, secs, step_reasons,
+};
+use lws_model::Lws;
+use lws_model::Timers;
+use lws_model::numbers::unsigned;
+use lws_model::state::replacements::{self, Cause, Replacement, State};
+use lws_plan::Reason;
+use lws_policies::capacity::Shortages;
+use lws_policies::disruption::surge_evictions::{
+    Queue, Replacements, RolloutFacts, RolloutRestriction, SurgeEvictions,
+};
+use lws_resources::leader_deployment::{DeploymentParameters, leader_deployment};
+use lws_resources::leader_template::LeaderTemplate;
+use lws_status::conditions::{AVAILABLE, SURGE_EVICTION, UPDATE_IN_PROGRESS, find_true};
 use serde_json::json;
 
 use super::fixture::{Reconciled, as_stored, change_leader_sts, key_of, reconcile, running};
-use crate::cache::Cache;
-use crate::controllers::leaderworkerset::eviction_surge::{for_hash, ordinal_replicas};
-use crate::controllers::leaderworkerset::{LwsSnapshot, observe};
-use crate::model::Lws;
-use crate::model::Timers;
-use crate::model::numbers::unsigned;
-use crate::model::state::replacements::{self, Cause, Replacement, State};
-use crate::plan::Reason;
-use crate::policies::capacity::Shortages;
-use crate::policies::disruption::surge_evictions::SurgeEvictions;
-use crate::policies::disruption::surge_evictions::tests::{
-    cluster, decided, recorded, store, with_surge_eviction,
-};
-use crate::resources::leader_deployment::{DeploymentParameters, leader_deployment};
-use crate::resources::leader_template::LeaderTemplate;
-use crate::status::conditions::{AVAILABLE, SURGE_EVICTION, UPDATE_IN_PROGRESS, find_true};
-use crate::testing::{
-    Builder, CacheExt, NOW, at, demo, leader, leader_sts, lws, node, secs, step_reasons,
-};
+use crate::eviction_surge::{for_hash, ordinal_replicas};
+use crate::limits::RolloutLimits;
+use crate::{LwsSnapshot, observe};
+
+/// Returns what the controller decides for `set` if it has no rollout.
+fn decided(set: &Lws, cache: &Cache, now: Timestamp) -> Replacements {
+    let (observed, timers) = (SurgeEvictions::observe(set, cache), Timers::new(now));
+    let rollout = RolloutFacts {
+        phase: RolloutRestriction::AtRest,
+        max_surge: RolloutLimits::from_spec(&set.spec).unwrap().max_surge,
+        surge_groups: 0,
+    };
+    let pairs = observed.pair(rollout, &timers);
+    observed.advance(pairs, &Queue::observe(set, cache), &timers)
+}
+
+/// Like [`cluster`], but after the controller has stored its decision.
+fn recorded(set: &Lws, eviction_surge: u32, groups: &str) -> Cache {
+    let mut cache = cluster(set, eviction_surge, groups);
+    let entries = decided(set, &cache, NOW).entries;
+    store(&mut cache, set, eviction_surge, &entries);
+    cache
+}
 
 /// Returns how many replicas are added to the leader workload of a set without a rollout.
 fn added_at(set: &Lws, cache: &Cache, now: Timestamp) -> u32 {

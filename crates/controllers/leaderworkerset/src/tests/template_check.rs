@@ -1,24 +1,24 @@
 //! The server-side dry run of a changed template.
 //!
 //! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default. A
-//! string such as `"OOn"` has one [`GroupLetter`](crate::testing::GroupLetter) per group.
+//! string such as `"OOn"` has one [`GroupLetter`](lws_fixtures::GroupLetter) per group.
 
 use std::sync::Arc;
 
 use lws_api::names::{annotation, label};
+use lws_fixtures::{cached_map, default_lws, demo_with, failure};
+use lws_model::Kind;
+use lws_plan::Reason;
+use lws_plan::executor::Request;
+use lws_plan::outcome::ErrorKind;
+use lws_status::conditions::{STALLED, find_true};
 use serde_json::json;
 
 use super::fixture::{
     Reconciled, Replicas, change_leader_sts, key_of, reconcile, reconcile_at, reconcile_with,
     running, store_status, two_ready_groups, without_children,
 };
-use crate::controllers::leaderworkerset::{CreateFailure, LwsSnapshot};
-use crate::model::Kind;
-use crate::plan::Reason;
-use crate::plan::executor::Request;
-use crate::plan::outcome::ErrorKind;
-use crate::status::conditions::{STALLED, find_true};
-use crate::testing::{cached_map, default_lws, demo_with, failure};
+use crate::{CreateFailure, LwsSnapshot};
 
 const INVALID: &str = r#"Pod "demo-0" is invalid: no such volume"#;
 const ABOVE_HARD_LIMIT: &str = "exceeded quota: q, requested: cpu=5, used: cpu=1, limited: cpu=4";

@@ -1,13 +1,13 @@
 //! Hash groups whose worker StatefulSet is named after the leader's hostname or, as by earlier
 //! builds of kubernetes-sigs/lws, after the leader pod.
 
+use lws_cache::Cache;
+use lws_fixtures::{Builder, CacheExt, NOW, at, demo_with, leader, stateful_set, worker};
+use lws_model::Pod;
+use lws_model::Timers;
 use serde_json::json;
 
-use crate::cache::Cache;
-use crate::controllers::leaderworkerset::{LwsSnapshot, incomplete_owners, observe};
-use crate::model::Pod;
-use crate::model::Timers;
-use crate::testing::{Builder, CacheExt, NOW, at, demo_with, leader, stateful_set, worker};
+use crate::{LwsSnapshot, incomplete_owners, observe};
 
 const LEADER: &str = "demo-rs-aaaaa";
 const GROUP: &str = "c6da7bcc";

@@ -2,12 +2,12 @@
 
 use lws_api::names::label;
 use lws_api::scheduling::Scheduling;
+use lws_fixtures::{CacheExt, demo_with, disaggregated_set, leader, owner};
+use lws_model::{Ds, Level, PodGroupPolicy};
 use serde_json::{Value, json};
 
 use super::*;
-use crate::gang_scheduling::native::desired::{group_pod_groups, lws_pod_group};
-use crate::model::{Ds, Level, PodGroupPolicy};
-use crate::testing::{self, CacheExt, demo_with, disaggregated_set, leader, owner};
+use crate::native::desired::{group_pod_groups, lws_pod_group};
 
 /// Builds a LeaderWorkerSet with this owner that selects the template `decode`.
 fn build_lws(owner: Value) -> Lws {
@@ -30,7 +30,7 @@ fn workload(name: &str, owner: &Value, patch: Value) -> Workload {
                 {"name": "decode", "schedulingPolicy": {"gang": {"minCount": 7}}, "priorityClassName": "high"},
                 {"name": "prefill", "schedulingPolicy": {"basic": {}}}],
     });
-    testing::workload(name)
+    lws_fixtures::workload(name)
         .uid(name)
         .owners(owner.clone())
         .spec(spec)

@@ -2,9 +2,9 @@
 
 use lws_api::extensions::{EXTENSIONS, PLACEMENT_POLICY, added_fields, specs};
 use lws_api::names::{annotation, ds_annotation};
-use lws_core::model::json::{list_at, raw};
-use lws_core::model::state::Annotated as _;
-use lws_core::model::state::compute_domain::{is_per_group, is_per_slice};
+use lws_model::json::{list_at, raw};
+use lws_model::state::Annotated as _;
+use lws_model::state::compute_domain::{is_per_group, is_per_slice};
 use serde_json::Value;
 
 use super::Obstacle;

@@ -9,12 +9,12 @@ use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::{LeaderWorkerSet, LeaderWorkerSetSpec};
 use lws_api::names::label;
 use lws_api::record::StatusRecord;
-use lws_core::controllers::disaggregatedset::children::DsChildren;
-use lws_core::controllers::disaggregatedset::revision::{history as ds_history, undo_patch};
-use lws_core::controllers::leaderworkerset::template::history as lws_history;
-use lws_core::model::membership::retain_members;
-use lws_core::model::{Ds, Lws, Pod, Revision, state, wire};
-use lws_core::resources::revision::revision_data;
+use lws_disaggregatedset::children::DsChildren;
+use lws_disaggregatedset::revision::{history as ds_history, undo_patch};
+use lws_leaderworkerset::template::history as lws_history;
+use lws_model::membership::retain_members;
+use lws_model::{Ds, Lws, Pod, Revision, state, wire};
+use lws_resources::revision::revision_data;
 use serde_json::Value;
 
 use super::{Entry, History};

@@ -1,6 +1,6 @@
 //! The text fits the terminal, and shows each cause once.
 
-use lws_core::model::SCHEDULER_REPORT;
+use lws_model::SCHEDULER_REPORT;
 
 use super::*;
 

@@ -1,6 +1,7 @@
+use lws_fixtures::secs;
+use lws_model::{Kind, ObjectKey, Target};
+
 use super::*;
-use crate::model::{Kind, ObjectKey, Target};
-use crate::testing::secs;
 
 fn reference(name: &str) -> Reference {
     Reference {

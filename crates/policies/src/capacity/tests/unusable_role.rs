@@ -2,14 +2,12 @@
 //! applied at second 0 and serves. The new one was applied at second 100.
 
 use lws_api::names::{ds_annotation, ds_label};
+use lws_cache::Cache;
+use lws_fixtures::*;
+use lws_model::Lws;
 use serde_json::{Value, json};
 
-use crate::cache::Cache;
-use crate::model::Lws;
-use crate::policies::capacity::{
-    NonServingGroup, follows_failure_of, has_unusable_role, unusable_roles,
-};
-use crate::testing::*;
+use crate::capacity::{NonServingGroup, follows_failure_of, has_unusable_role, unusable_roles};
 
 /// Caches the set `llm` and its children. Each patch applies to the names that start with its key.
 fn cluster(patches: &[(&str, Value)]) -> Cache {

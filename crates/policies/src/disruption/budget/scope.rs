@@ -7,14 +7,14 @@ use std::sync::Arc;
 use k8s_openapi::api::policy::v1::PodDisruptionBudgetSpec;
 use lws_api::leaderworkerset::DisruptionPolicy;
 use lws_api::names::label;
+use lws_cache::Cache;
+use lws_model::Timers;
+use lws_model::numbers::count;
+use lws_model::{Health, IgnoredContainers, Lws, Pod};
+use lws_resources::group_size;
 
-use crate::cache::Cache;
-use crate::model::Timers;
-use crate::model::numbers::count;
-use crate::model::{Health, IgnoredContainers, Lws, Pod};
-use crate::policies::disruption::budget_spec::{self, SelectedGroups, SelectedMembers, Selection};
-use crate::policies::disruption::stranded::Slices;
-use crate::resources::group_size;
+use crate::disruption::budget_spec::{self, SelectedGroups, SelectedMembers, Selection};
+use crate::disruption::stranded::Slices;
 
 /// The maximum number of LeaderWorkerSets and groups that a selector lists. The cache drops a
 /// selector that has more than 1,000 terms.
@@ -265,7 +265,7 @@ impl KeyedGroup {
         healthy.max(members.count(self.size()).saturating_sub(1))
     }
 
-    /// Returns whether the group [is serving](crate::model::Health::is_serving).
+    /// Returns whether the group [is serving](lws_model::Health::is_serving).
     ///
     /// A worker counts as ready if `failurePolicy` ignores all its unready containers. Otherwise,
     /// that worker could make the budget refuse every eviction, even that of its own group.

@@ -3,12 +3,12 @@
 mod limits;
 mod stranded;
 
+use lws_fixtures::{
+    Builder, CacheExt, NOW, StepExt, controlled_by, demo_with, merged, step_reasons,
+};
 use serde_json::{Value, json};
 
 use super::*;
-use crate::testing::{
-    Builder, CacheExt, NOW, StepExt, controlled_by, demo_with, merged, step_reasons,
-};
 
 impl DisruptionBudgets {
     /// Returns the steps of [`Self::writes`].
@@ -224,7 +224,7 @@ fn only_a_pdb_that_the_controller_created_is_deleted_with_the_policy() {
     let copy = owned(json!({"metadata": {"namespace": "other"}}));
 
     let mut cache = Cache::default();
-    cache.put_json(Kind::PodDisruptionBudget, copy);
+    lws_fixtures::put_json(&mut cache, Kind::PodDisruptionBudget, copy);
     assert_eq!(DisruptionBudgets::for_lws(&lws(Value::Null), &cache), None);
 }
 

@@ -10,10 +10,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use lws_api::names::label;
+use lws_model::{MemberLabels, ObjectKey, Pdb, Pod, PodSelector};
 
 use super::scope::{BudgetScope, KeyedGroup};
-use crate::model::{MemberLabels, ObjectKey, Pdb, Pod, PodSelector};
-use crate::policies::disruption::budget_spec::SelectedMembers;
+use crate::disruption::budget_spec::SelectedMembers;
 
 /// The user's own PodDisruptionBudgets that select pods of one LeaderWorkerSet or role.
 pub(super) struct UserBudgets<'a> {

@@ -4,10 +4,9 @@
 use std::collections::BTreeMap;
 
 use lws_api::names::{ds_label, label};
-
-use crate::cache::Cache;
-use crate::model::{Group, Health, Kind, Lws, MemberLabels, Pdb, Pod, PodSelector};
-use crate::resources::string_map;
+use lws_cache::Cache;
+use lws_model::{Group, Health, Kind, Lws, MemberLabels, Pdb, Pod, PodSelector};
+use lws_resources::string_map;
 
 /// Which pods to evict for a request, so that the right PodDisruptionBudgets count the eviction.
 #[derive(Debug, PartialEq, Eq)]

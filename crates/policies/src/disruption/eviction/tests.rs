@@ -4,15 +4,15 @@
 mod newly_unready;
 
 use lws_api::names::{annotation, ds_annotation, ds_label, label};
+use lws_cache::Cache;
+use lws_fixtures::{
+    Builder, CacheExt, at, disaggregated_set, key, leader, leader_sts, lws, pod, worker, worker_sts,
+};
+use lws_model::{Lws, Node, Pdb, Pod};
 use serde_json::{Value, json};
 
 use super::{EvictionDecision, EvictionRequest, decide, is_draining, refusal};
-use crate::cache::Cache;
-use crate::model::{Lws, Node, Pdb, Pod};
-use crate::policies::disruption::groups::max_unavailable;
-use crate::testing::{
-    Builder, CacheExt, at, disaggregated_set, key, leader, leader_sts, lws, pod, worker, worker_sts,
-};
+use crate::disruption::groups::max_unavailable;
 
 fn policy() -> Value {
     json!({"disruptionPolicy": {"maxUnavailable": 1}})

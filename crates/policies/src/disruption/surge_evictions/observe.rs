@@ -7,16 +7,17 @@ use jiff::Timestamp;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{ds_label, label};
 use lws_api::record::RolloutPhase;
+use lws_cache::{Cache, RoleScope};
+use lws_model::numbers::{count, unsigned};
+use lws_model::{Group, Lws, Pod, Service, state};
 
 use super::{EvictionGroup, SurgeEvictions};
-use crate::cache::{Cache, RoleScope};
-use crate::model::numbers::{count, unsigned};
-use crate::model::{Group, Lws, Pod, Service, state};
-use crate::policies::capacity::{self, Shortages, StableRevision, has_unusable_role};
-use crate::policies::disruption::groups::{is_drained, max_unavailable, newly_unready_until};
+use crate::capacity::{self, Shortages, StableRevision, has_unusable_role};
+use crate::disruption::groups::{is_drained, max_unavailable, newly_unready_until};
 
 impl SurgeEvictions {
-    pub(crate) fn observe(lws: &Lws, cache: &Cache) -> Self {
+    /// Reads the groups and the stored replacements of `lws`.
+    pub fn observe(lws: &Lws, cache: &Cache) -> Self {
         let workload = cache.leader_workload(lws);
         let eviction_surge = eviction_surge_of(lws, cache);
         if lws.replacement_wait().is_none() && eviction_surge == 0 {
@@ -167,7 +168,7 @@ fn replicas_of_role(lws: &Lws, cache: &Cache) -> i32 {
 }
 
 /// Returns how many surge groups the set has been given for evictions.
-pub(crate) fn eviction_surge_of(lws: &Lws, cache: &Cache) -> u32 {
+pub fn eviction_surge_of(lws: &Lws, cache: &Cache) -> u32 {
     cache
         .leader_workload(lws)
         .map_or(0, state::surge_eviction_replicas)

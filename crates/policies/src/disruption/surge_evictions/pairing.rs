@@ -8,16 +8,16 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use jiff::Timestamp;
 use lws_api::leaderworkerset::GroupIdentity;
+use lws_model::Timers;
+use lws_model::clock;
+use lws_model::numbers::count;
+use lws_model::state::replacements::{Cause, MAX_ENTRIES, Replacement, State};
 
 use super::{EvictionGroup, SurgeEvictions};
-use crate::model::Timers;
-use crate::model::clock;
-use crate::model::numbers::count;
-use crate::model::state::replacements::{Cause, MAX_ENTRIES, Replacement, State};
 
 /// How far a rollout restricts the surge groups that a set may run for its replacements.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RolloutRestriction {
+pub enum RolloutRestriction {
     /// There is no rollout, or it is stopped. The set may add groups of a revision that serves.
     AtRest,
     /// An Ordinal rollout has updated every group, but only its surge groups keep the set
@@ -32,8 +32,10 @@ pub(crate) enum RolloutRestriction {
 
 /// The facts about a set's rollout that its replacements depend on.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct RolloutFacts {
+pub struct RolloutFacts {
+    /// How the rollout restricts replacements.
     pub phase: RolloutRestriction,
+    /// `maxSurge`, as a number of groups.
     pub max_surge: u32,
     /// How many groups above `spec.replicas` belong to a stopped rollout.
     pub surge_groups: u32,
@@ -41,7 +43,7 @@ pub(crate) struct RolloutFacts {
 
 /// An entry of the next annotation `replacements`.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Pair {
+pub struct Pair {
     pub entry: Replacement,
     /// What the entry waits for if it gets no replacement. `None` if it has one, or if a Hash
     /// leader is about to be created for it.
@@ -50,7 +52,7 @@ pub(crate) struct Pair {
 
 impl SurgeEvictions {
     /// Returns the groups that need a replacement, each with the group that replaces it.
-    pub(crate) fn pair(&self, rollout: RolloutFacts, timers: &Timers) -> Vec<Pair> {
+    pub fn pair(&self, rollout: RolloutFacts, timers: &Timers) -> Vec<Pair> {
         let evictions = self.evictions(timers);
         if rollout.phase == RolloutRestriction::Active {
             let waiting = evictions.into_iter();

@@ -4,20 +4,20 @@
 use std::collections::BTreeMap;
 
 use jiff::SignedDuration;
+use lws_model::Timers;
+use lws_model::state::replacements::{Cause, Milestone, Replacement, State};
+use lws_model::{Group, Placement};
 
 use super::pairing::Pair;
 use super::queue::{Queue, after, changed_at, settled};
 use super::{EvictionGroup, SurgeEvictions};
-use crate::model::Timers;
-use crate::model::state::replacements::{Cause, Milestone, Replacement, State};
-use crate::model::{Group, Placement};
 
 /// The longest time between two attempts of a returning index that does not fit.
 const MAX_RETRY_DELAY: SignedDuration = SignedDuration::from_hours(1);
 
 /// The decisions about the replacements of one set.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Replacements {
+pub struct Replacements {
     /// The next value of the annotation `replacements`.
     pub entries: Vec<Replacement>,
     /// How many evictions have a surge group, or are about to get one.
@@ -30,7 +30,7 @@ pub(crate) struct Replacements {
 
 impl SurgeEvictions {
     /// Updates the state of each pair.
-    pub(crate) fn advance(&self, pairs: Vec<Pair>, queue: &Queue, timers: &Timers) -> Replacements {
+    pub fn advance(&self, pairs: Vec<Pair>, queue: &Queue, timers: &Timers) -> Replacements {
         let mut next = Replacements::default();
         for Pair { mut entry, refused } in pairs {
             let previous = entry.state;

@@ -12,13 +12,13 @@ use std::sync::Arc;
 
 use jiff::{SignedDuration, Timestamp};
 use lws_api::names::label;
+use lws_cache::Cache;
+use lws_model::Timers;
+use lws_model::numbers::count;
+use lws_model::state::replacements::{Cause, Milestone, Replacement, State};
+use lws_model::{Group, Lws, ObjectKey, Pod};
 
-use crate::cache::Cache;
-use crate::model::Timers;
-use crate::model::numbers::count;
-use crate::model::state::replacements::{Cause, Milestone, Replacement, State};
-use crate::model::{Group, Lws, ObjectKey, Pod};
-use crate::policies::capacity::{
+use crate::capacity::{
     GroupRequests, Lack, PODS, Pool, SETTLE_TIME, Shortage, Shortages, has_served,
 };
 
@@ -91,7 +91,8 @@ pub struct Queue {
 }
 
 impl Queue {
-    pub(crate) fn observe(lws: &Lws, cache: &Cache) -> Self {
+    /// Reads the groups of all sets that compete with `lws` for nodes.
+    pub fn observe(lws: &Lws, cache: &Cache) -> Self {
         let own = cache.replacements_of(lws);
         let Some(wait) = lws.replacement_wait() else {
             return Self::default();

@@ -4,115 +4,34 @@ mod order;
 mod progress;
 
 use lws_api::names::{annotation, ds_annotation, ds_label};
+use lws_cache::Cache;
+use lws_fixtures::evictions::{cluster, scheduled, store, with_surge_eviction};
+use lws_fixtures::{
+    Builder, CacheExt, NOW, annotated, at, demo, disaggregated_set, key, leader, lws,
+    parse_conditions, secs, worker, worker_sts,
+};
+use lws_model::Lws;
+use lws_model::numbers::unsigned;
+use lws_model::{IntOrPercent, Round};
+use lws_status::conditions::STALLED;
 use serde_json::{Value, json};
 
 use super::SurgeEvictionStage::{Replaced, TimedOut, Unmarked, Waiting};
 use super::*;
-use crate::cache::Cache;
-use crate::controllers::leaderworkerset::limits::RolloutLimits;
-use crate::controllers::leaderworkerset::tests::fixture::key_of;
-use crate::model::Lws;
-use crate::model::numbers::unsigned;
-use crate::model::state::replacements;
-use crate::policies::disruption::eviction::{EvictionDecision, EvictionRequest, decide};
-use crate::status::conditions::STALLED;
-use crate::testing::{
-    Builder, CacheExt, NOW, annotated, at, demo, deployment, disaggregated_set, key, leader,
-    leader_sts, lws, node, parse_conditions, secs, worker, worker_sts,
-};
-
-/// Starts a set with groups of one pod, whose evictions wait for 100 seconds.
-pub(crate) fn with_surge_eviction(replicas: u32) -> Builder<Lws> {
-    let policy = json!({"disruptionPolicy": {"waitForReplacementSeconds": 100}});
-    demo().size(1).replicas(replicas).spec(policy)
-}
-
-/// Caches `set` with a leader for each word of `groups`, oldest first. A word is a state,
-/// optionally with the second of an eviction request: `ready@-30` was requested 30 seconds ago. An
-/// `unready` leader has been unready for long, and a `loading` one was created 99 seconds ago. A
-/// `drained` one is ready, on a cordoned node. A `returning` one was evicted, and is unschedulable.
-/// A `waiting` one was evicted, and is gated.
-///
-/// The workload has an entry for each request, without a replacement.
-pub(crate) fn cluster(set: &Lws, eviction_surge: u32, groups: &str) -> Cache {
-    let mut cache = Cache::default();
-    cache.put(set.clone());
-    cache.put(node("cordoned").spec(json!({"unschedulable": true})));
-    if !groups.is_empty() {
-        cache.put(node("n"));
-    }
-    let (mut leaders, mut entries) = (Vec::new(), Vec::new());
-    for (index, word) in (0_i64..).zip(groups.split_whitespace()) {
-        let (state, mark) = word.split_once('@').unwrap_or((word, ""));
-        let mut pod = leader("demo", index).size(1).created_at(at(index - 900));
-        let name = format!("demo-{index}");
-        if matches!(state, "returning" | "waiting") {
-            entries.push(Replacement::new(&name, Cause::Recreation, at(-200)));
-        }
-        if let Ok(second) = mark.parse() {
-            pod = pod.annotation(annotation::EVICTION_REQUESTED, at(second));
-            entries.push(Replacement::new(&name, Cause::Eviction, at(second)));
-        }
-        let pod = match state {
-            "pending" => pod,
-            "gated" | "waiting" => pod.gated(),
-            "unschedulable" | "returning" => {
-                pod.condition(scheduled("False", "Unschedulable", -100))
-            }
-            "just-unschedulable" => pod.condition(scheduled("False", "Unschedulable", -99)),
-            "loading" => pod.on_node("n").created_at(at(-99)),
-            "loading-long" => pod.on_node("n").created_at(at(-500)),
-            "placed-late" => pod.on_node("n").condition(scheduled("True", "", 1)),
-            "ready" => pod.on_node("n").ready_since(at(-600)),
-            "drained" => pod.on_node("cordoned").ready_since(at(-600)),
-            "drained-loading" => pod.on_node("cordoned"),
-            "busy" => pod.on_node("n").newly_unready(),
-            "just-ready" => pod.on_node("n").ready_since(NOW),
-            "evicted" => pod.on_node("n").ready_since(at(-600)).terminating(),
-            state => pod.on_node("n").in_state(state),
-        };
-        leaders.push(pod.revision(&key_of(set)));
-    }
-    store(&mut cache, set, eviction_surge, &entries);
-    for pod in leaders {
-        cache.put(pod);
-    }
-    cache
-}
-
-/// Caches the leader workload of `set` with these replacements.
-pub(crate) fn store(cache: &mut Cache, set: &Lws, eviction_surge: u32, entries: &[Replacement]) {
-    let (key, entries) = replacements::encode(entries);
-    let (name, replicas) = (
-        &set.key().name,
-        unsigned(set.spec.replicas()) + eviction_surge,
-    );
-    let annotations =
-        json!({annotation::SURGE_EVICTION_REPLICAS: eviction_surge.to_string(), key: entries});
-    let patch = json!({
-        "metadata": {
-            "namespace": &*set.key().namespace,
-            "creationTimestamp": at(-9000).to_string(),
-            "annotations": annotations,
-        },
-        "spec": {"replicas": replicas},
-    });
-    match set.spec.group_identity() {
-        GroupIdentity::Ordinal => cache.put(leader_sts(name).patch(patch)),
-        GroupIdentity::Hash => cache.put(deployment(name).patch(patch)),
-    };
-}
+use crate::disruption::eviction::{EvictionDecision, EvictionRequest, decide};
 
 /// Returns what the controller decides for `set` if it has no rollout.
-pub(crate) fn decided(set: &Lws, cache: &Cache, now: Timestamp) -> Replacements {
+fn decided(set: &Lws, cache: &Cache, now: Timestamp) -> Replacements {
     decided_in(RolloutRestriction::AtRest, set, cache, now)
 }
 
 fn decided_in(phase: RolloutRestriction, set: &Lws, cache: &Cache, now: Timestamp) -> Replacements {
     let observed = SurgeEvictions::observe(set, cache);
+    let desired = unsigned(set.spec.replicas());
+    let max_surge = IntOrPercent::resolve(&set.spec.max_surge(), desired, Round::Up);
     let rollout = RolloutFacts {
         phase,
-        max_surge: RolloutLimits::from_spec(&set.spec).unwrap().max_surge,
+        max_surge: max_surge.unwrap().min(desired),
         surge_groups: 0,
     };
     observed.advance(
@@ -123,20 +42,15 @@ fn decided_in(phase: RolloutRestriction, set: &Lws, cache: &Cache, now: Timestam
 }
 
 /// Like [`cluster`], but after the controller has stored its decision.
-pub(crate) fn recorded(set: &Lws, eviction_surge: u32, groups: &str) -> Cache {
+fn recorded(set: &Lws, eviction_surge: u32, groups: &str) -> Cache {
     let mut cache = cluster(set, eviction_surge, groups);
     let entries = decided(set, &cache, NOW).entries;
     store(&mut cache, set, eviction_surge, &entries);
     cache
 }
 
-fn scheduled(status: &str, reason: &str, since: i64) -> Value {
-    let since = at(since).to_string();
-    json!({"type": "PodScheduled", "status": status, "reason": reason, "lastTransitionTime": since})
-}
-
 /// Returns the merge patch that gives an object a condition that is True.
-pub(crate) fn reporting(kind: &str) -> Value {
+fn reporting(kind: &str) -> Value {
     json!({"status": {"conditions": parse_conditions(&format!("{kind}=True"))}})
 }
 

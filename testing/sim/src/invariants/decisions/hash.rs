@@ -6,11 +6,11 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use lws_api::leaderworkerset::GroupReplacementPolicy;
 use lws_api::names::{annotation, label};
-use lws_core::controllers::group::GroupSnapshot;
-use lws_core::controllers::leaderworkerset::LwsSnapshot;
-use lws_core::controllers::leaderworkerset::limits::RolloutLimits;
-use lws_core::model::{Kind, Pod, Timers};
-use lws_core::plan::{Intent, Reason, Step};
+use lws_group::GroupSnapshot;
+use lws_leaderworkerset::LwsSnapshot;
+use lws_leaderworkerset::limits::RolloutLimits;
+use lws_model::{Kind, Pod, Timers};
+use lws_plan::{Intent, Reason, Step};
 
 use super::{Invariant, Violation, allowed_eviction_surge, eviction_surge, leader_workload};
 use crate::actors::number;

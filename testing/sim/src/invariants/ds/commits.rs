@@ -1,10 +1,10 @@
 //! DisaggregatedSet invariants that are checked after every [`Commit`].
 
 use lws_api::names::{ds_annotation as annotations, ds_label as labels};
-use lws_core::controllers::disaggregatedset::DsSnapshot;
-use lws_core::controllers::disaggregatedset::children::DsChild;
-use lws_core::controllers::disaggregatedset::revision::upstream_hash;
-use lws_core::plan::Reason;
+use lws_disaggregatedset::DsSnapshot;
+use lws_disaggregatedset::children::DsChild;
+use lws_disaggregatedset::revision::upstream_hash;
+use lws_plan::Reason;
 use serde_json::Value;
 
 use super::history::History;

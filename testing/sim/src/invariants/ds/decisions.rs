@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use lws_api::disaggregatedset::Role;
 use lws_api::names::ds_label;
-use lws_core::controllers::disaggregatedset::DsSnapshot;
-use lws_core::controllers::disaggregatedset::children::DsChild;
-use lws_core::model::Kind;
-use lws_core::plan::events::Event;
-use lws_core::plan::{Intent, Reason, Step, Subresource};
+use lws_disaggregatedset::DsSnapshot;
+use lws_disaggregatedset::children::DsChild;
+use lws_model::Kind;
+use lws_plan::events::Event;
+use lws_plan::{Intent, Reason, Step, Subresource};
 use serde_json::Value;
 
 use super::{properties, read, stopped};
@@ -65,7 +65,7 @@ fn nothing_is_written_while_terminating(
     if snapshot.ds.meta.is_terminating()
         && steps
             .iter()
-            .any(|it| it.reason != lws_core::plan::Reason::ClaimDiffers)
+            .any(|it| it.reason != lws_plan::Reason::ClaimDiffers)
     {
         return Invariant::NoCreateWhileTerminating
             .fail("the plan writes for a terminating DisaggregatedSet");

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use lws_core::controllers::disaggregatedset::DsSnapshot;
+use lws_disaggregatedset::DsSnapshot;
 use serde_json::{Value, json};
 
 use crate::actors::{number, uid};

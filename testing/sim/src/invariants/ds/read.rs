@@ -8,10 +8,10 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use lws_api::disaggregatedset::{Role, ScaleDownPolicy, ScaleUpPolicy, ScalingMode};
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::ds_annotation;
-use lws_core::controllers::disaggregatedset::DsSnapshot;
-use lws_core::controllers::disaggregatedset::children::DsChild;
-use lws_core::controllers::disaggregatedset::readiness::{ChildGroup, Observation};
-use lws_core::plan::events::{Event, EventType};
+use lws_disaggregatedset::DsSnapshot;
+use lws_disaggregatedset::children::DsChild;
+use lws_disaggregatedset::readiness::{ChildGroup, Observation};
+use lws_plan::events::{Event, EventType};
 use serde_json::Value;
 
 use super::rollout_step::{self, Count, Groups, Revision, RolloutStep};

@@ -4,7 +4,7 @@
 //! removes its scheduling gate. The scheduling [`Level`] is the scope of one PodGroup.
 
 use lws_api::names::label as labels;
-use lws_core::plan::Reason;
+use lws_plan::Reason;
 use serde_json::Value;
 
 use super::History;

@@ -23,11 +23,11 @@ fn is_safe(store: &Store, node: &str) -> bool {
     let list = |kind| Vec::from_iter(store.list(kind).map(|(_, it)| Value::clone(it)));
     let sets = [
         (
-            lws_core::model::Kind::LeaderWorkerSet,
+            lws_model::Kind::LeaderWorkerSet,
             list(Kind::LeaderWorkerSet),
         ),
         (
-            lws_core::model::Kind::DisaggregatedSet,
+            lws_model::Kind::DisaggregatedSet,
             list(Kind::DisaggregatedSet),
         ),
     ];

@@ -1,6 +1,5 @@
 //! A fix that waits for the user must serve once the user runs the command that the plugin prints.
 
-use lws_core::model;
 use lws_forecast::raise_max_unavailable;
 
 use super::cell::{Annotation, Capacity, Cell, Event, LOAD, Shape, State};
@@ -78,8 +77,8 @@ pub fn check(experiment: &Experiment, world: &World) -> Result<(), String> {
         format!("the fix waits, but the status names no remedy: {status}"),
     )?;
     let kind = match experiment.replicas.len() {
-        1 => model::Kind::LeaderWorkerSet,
-        _ => model::Kind::DisaggregatedSet,
+        1 => lws_model::Kind::LeaderWorkerSet,
+        _ => lws_model::Kind::DisaggregatedSet,
     };
     let command = raise_max_unavailable(kind, set, world.store.now())
         .ok_or_else(|| format!("the fix waits, but the plugin prints no command: {status}"))?;

@@ -6,8 +6,8 @@
 //! to the end-to-end tests in `plugin_forecast.rs`. No test compares the predictions for upstream with a running upstream.
 
 use jiff::SignedDuration;
+use lws_admission::set::mutate;
 use lws_api::names::annotation::OVERRIDES;
-use lws_core::admission::set::mutate;
 use lws_forecast::{
     self as forecast, Capacity, Cluster, Forecast, PredictedOutcome as Predicted, Remedy, Subject,
 };
@@ -221,7 +221,7 @@ fn is_near(predicted: i64, actual: u64, margin: u64) -> bool {
 
 /// The objects from which a forecast is made.
 struct Observed {
-    kind: lws_core::model::Kind,
+    kind: lws_model::Kind,
     object: Value,
     cluster: Cluster,
 }
@@ -243,9 +243,9 @@ impl Observed {
         };
         Self {
             kind: if experiment.replicas.len() > 1 {
-                lws_core::model::Kind::DisaggregatedSet
+                lws_model::Kind::DisaggregatedSet
             } else {
-                lws_core::model::Kind::LeaderWorkerSet
+                lws_model::Kind::LeaderWorkerSet
             },
             object: list(experiment.key().kind).pop().unwrap(),
             cluster: forecast_input::cluster(list),

@@ -1,7 +1,7 @@
 //! Workloads and PodGroups in the API server.
 
 use jiff::Timestamp;
-use lws_core::plan::outcome::ErrorKind;
+use lws_plan::outcome::ErrorKind;
 use lws_sim::apiserver::{Deletion, Key, Kind, Store, is_terminating};
 use serde_json::{Value, json};
 

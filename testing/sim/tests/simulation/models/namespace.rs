@@ -1,7 +1,7 @@
 //! The namespace controller.
 
 use jiff::Timestamp;
-use lws_core::plan::outcome::ErrorKind;
+use lws_plan::outcome::ErrorKind;
 use lws_sim::actors::Write;
 use lws_sim::actors::namespace::{FINALIZER, next};
 use lws_sim::apiserver::{Deletion, Key, Kind, Store};

@@ -1,9 +1,9 @@
 //! Objects that are malformed, too large or invalid in several ways.
 
+use lws_fixtures::native;
 use serde_json::json;
 
 use super::{CONFIGURATION, create, ds_with, role, sub_roles, validate, with_roles};
-use crate::testing::native;
 
 #[test]
 fn reports_all_errors_together() {

@@ -1,13 +1,13 @@
 //! The LeaderWorkerSet rules that apply to each role.
 
 use lws_api::names::ds_label::SUBROLE;
+use lws_model::Capabilities;
 use serde_json::{Value, json};
 
 use super::{
     create, ds_with, message, role, role_with, spec, sub_roles, update, validate, with_roles,
 };
-use crate::admission::fixture::summaries;
-use crate::model::Capabilities;
+use crate::fixture::summaries;
 
 #[test]
 fn requires_a_role_spec() {

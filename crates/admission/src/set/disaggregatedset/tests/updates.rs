@@ -1,9 +1,9 @@
 //! Validation on update, including renamed roles.
 
+use lws_fixtures::{merged, native};
 use serde_json::{Value, json};
 
 use super::{assert_warns, create, role, role_with, rollout, update, validate, with_roles};
-use crate::testing::{merged, native};
 
 #[test]
 fn invalid_stored_object_stays_editable() {

@@ -2,10 +2,10 @@
 //! Workload of one of its owners.
 
 use lws_api::names::annotation::{GROUP_TEMPLATE_NAME, PARENT_COMPOSITE_POD_GROUP};
+use lws_model::{ErrorList, Level};
 
-use crate::admission::object::SubmittedMetadata;
-use crate::admission::set::lws::view::{LwsView, annotation_path};
-use crate::model::{ErrorList, Level};
+use crate::object::SubmittedMetadata;
+use crate::set::lws::view::{LwsView, annotation_path};
 
 const KEYS: [&str; 2] = [GROUP_TEMPLATE_NAME, PARENT_COMPOSITE_POD_GROUP];
 
@@ -49,11 +49,7 @@ pub(super) fn check_update(
 /// Denies changing the controller reference of a LeaderWorkerSet that uses an owner's Workload.
 /// Removing the reference is allowed, because the garbage collector does that when it orphans the
 /// set.
-pub(in crate::admission) fn check_owner(
-    new: &SubmittedMetadata,
-    old: &LwsView<'_>,
-    errors: &mut ErrorList,
-) {
+pub(crate) fn check_owner(new: &SubmittedMetadata, old: &LwsView<'_>, errors: &mut ErrorList) {
     let is_delegated =
         old.spec.scheduling.is_some() && old.metadata.annotation(GROUP_TEMPLATE_NAME).is_some();
     let owners = new.controllers().zip(old.metadata.controllers()).next();

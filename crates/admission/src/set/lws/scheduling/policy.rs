@@ -5,11 +5,11 @@ use lws_api::scheduling::{
     CompositePolicy, DisruptionMode, LeafPolicy, RoleScheduling, Scheduling, SchedulingConstraints,
     SharedResourceClaim, TopologyConstraint,
 };
+use lws_model::{ErrorList, Level};
 use serde::Serialize;
 
 use super::PATH;
-use crate::admission::formats::{is_dns1123_label, is_dns1123_subdomain, is_qualified_name};
-use crate::model::{ErrorList, Level};
+use crate::formats::{is_dns1123_label, is_dns1123_subdomain, is_qualified_name};
 
 /// The pods that one PodGroup covers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

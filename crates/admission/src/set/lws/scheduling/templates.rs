@@ -3,13 +3,13 @@
 use std::collections::HashSet;
 
 use lws_api::scheduling::SharedResourceClaim;
+use lws_model::ErrorList;
 use serde::Deserialize;
 use serde_json::Value;
 
 use super::PATH;
 use super::policy::{CoveredPods, PodGroupConfig};
-use crate::admission::set::lws::view::LwsView;
-use crate::model::ErrorList;
+use crate::set::lws::view::LwsView;
 
 pub(super) fn check(lws: &LwsView<'_>, configs: &[PodGroupConfig], errors: &mut ErrorList) {
     if common_priority_class(lws).is_none() {

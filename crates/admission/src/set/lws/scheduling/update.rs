@@ -2,11 +2,11 @@
 
 use lws_api::messages;
 use lws_api::scheduling::Scheduling;
+use lws_model::{ErrorList, Level};
 
 use super::PATH;
 use super::templates::common_priority_class;
-use crate::admission::set::lws::view::{LwsView, TEMPLATE_PATH};
-use crate::model::{ErrorList, Level};
+use crate::set::lws::view::{LwsView, TEMPLATE_PATH};
 
 pub(super) fn check(
     new: &LwsView<'_>,

@@ -1,7 +1,7 @@
+use lws_fixtures::merged;
 use serde_json::{Value, json};
 
 use super::{default, mutate};
-use crate::testing::merged;
 
 fn defaulted(spec: Value) -> Value {
     let mut object = json!({"spec": spec});

@@ -1,8 +1,8 @@
 use lws_api::names::annotation::PAUSED;
+use lws_model::Capabilities;
 use serde_json::json;
 
 use super::{create, lws, template, update, validate};
-use crate::model::Capabilities;
 
 #[test]
 fn validates_name_and_namespace() {
@@ -132,7 +132,7 @@ fn warns_of_the_deprecated_placement_annotations() {
         (json!({key: "rack"}), 1),
     ] {
         let set = json!({"metadata": {"annotations": annotations}});
-        let mut errors = crate::model::ErrorList::default();
+        let mut errors = lws_model::ErrorList::default();
         super::super::warn_of_deprecated_annotations(&set, &mut errors);
         assert_eq!(errors.warnings().len(), count, "{annotations}");
     }

@@ -1,9 +1,9 @@
 //! Warnings about keys that resemble one that the controllers use.
 
+use lws_fixtures::{merged, native};
 use serde_json::{Value, json};
 
 use super::{lws, template, validate};
-use crate::testing::{merged, native};
 
 const KEY: &str = "leaderworkerset.x-k8s.io/group-ready";
 

@@ -1,10 +1,10 @@
 //! Exclusive placement (one topology domain per group), and templates whose group cannot start.
 
 use lws_api::names::annotation::{self, EXCLUSIVE_TOPOLOGY};
+use lws_fixtures::native;
 use serde_json::{Value, json};
 
 use super::{create, create_in, lws, spec, template, update, validate};
-use crate::testing::native;
 
 fn exclusive(key: &str) -> Value {
     json!({"type": "ExclusiveTopology", "topology": key})

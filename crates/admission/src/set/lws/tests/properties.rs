@@ -1,13 +1,13 @@
 //! Property tests with arbitrary JSON.
 
+use lws_fixtures::native;
+use lws_model::Kind;
 use proptest::collection::{btree_map, vec};
 use proptest::prelude::*;
 use serde_json::{Map, Value};
 
 use super::{default, mutate, validate};
-use crate::admission::set::spelling::repair;
-use crate::model::Kind;
-use crate::testing::native;
+use crate::set::spelling::repair;
 
 /// Field names that validation reads, so that arbitrary objects reach its rules.
 const NAMES: &str = "metadata|spec|replicas|leaderWorkerTemplate|size|subGroupPolicy|subGroupSize|restartBackoff|baseSeconds|\

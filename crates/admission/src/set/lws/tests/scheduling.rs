@@ -1,10 +1,10 @@
-//! Validation of `spec.scheduling` at each [level](crate::model::Level).
+//! Validation of `spec.scheduling` at each [level](lws_model::Level).
 
+use lws_fixtures::{merged, native, volcano};
+use lws_model::{Capabilities, ServedKinds};
 use serde_json::{Value, json};
 
 use super::{create_in, spec, summaries, validate};
-use crate::model::{Capabilities, ServedKinds};
-use crate::testing::{merged, native, volcano};
 
 const SCHEDULING: &str = "spec.scheduling";
 const TEMPLATE_NAME: &str = "metadata.annotations[scheduling.k8s.io/group-template-name]";

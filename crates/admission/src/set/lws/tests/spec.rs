@@ -1,10 +1,10 @@
 //! Validation on create.
 
+use lws_fixtures::merged;
+use lws_model::Capabilities;
 use serde_json::{Value, json};
 
 use super::{create, lws, rollout, spec, template, update, validate};
-use crate::model::Capabilities;
-use crate::testing::merged;
 
 const TEMPLATE: &str = "spec.leaderWorkerTemplate";
 const UNAVAILABLE: &str =

@@ -1,9 +1,9 @@
 //! Validation on update.
 
+use lws_fixtures::{merged, native};
 use serde_json::{Value, json};
 
 use super::{Capabilities, lws, mutate, rollout, spec, template, update, validate};
-use crate::testing::{merged, native};
 
 const SUBGROUP: &str = "spec.leaderWorkerTemplate.subGroupPolicy.subGroupSize: Invalid value";
 

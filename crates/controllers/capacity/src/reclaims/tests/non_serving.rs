@@ -1,7 +1,8 @@
 //! Groups that cannot serve, and occupy the capacity that another revision needs.
 
+use lws_model::state::replacements::{self, Cause, Replacement, State};
+
 use super::*;
-use crate::model::state::replacements::{self, Cause, Replacement, State};
 
 #[test]
 fn revision_that_cannot_serve_is_reclaimed_at_once_only_for_one_that_was_available() {

@@ -1,8 +1,9 @@
 //! Determines which revisions of a slice serve and how many groups are missing, while its rollout
 //! is stopped.
 
-use crate::controllers::disaggregatedset::planner::state::ReplicaCounts;
-use crate::model::serving::revision_serves;
+use lws_model::serving::revision_serves;
+
+use crate::planner::state::ReplicaCounts;
 
 /// The revisions of a slice whose rollout is stopped, for example by a pause. In the per-role
 /// lists, each sub-role counts as a role.

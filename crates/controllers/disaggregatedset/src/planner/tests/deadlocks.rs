@@ -1,7 +1,7 @@
 //! The unblock, bootstrap and fallback steps, which exceed a limit so that a rollout can continue.
 
-use crate::controllers::disaggregatedset::planner::RolloutDecision::Blocked;
-use crate::testing::slice::{
+use crate::planner::RolloutDecision::Blocked;
+use crate::tests::slice_model::{
     SliceModel, bootstrap, fallback, ordinary, ready, release_capacity, replicas, unblock,
 };
 

@@ -1,7 +1,7 @@
 //! The examples in `docs/design/disaggregatedset.md` and in the planner's doc comments.
 
-use crate::controllers::disaggregatedset::planner::RolloutDecision::Blocked;
-use crate::testing::slice::{SliceModel, bootstrap, ordinary, ready, replicas};
+use crate::planner::RolloutDecision::Blocked;
+use crate::tests::slice_model::{SliceModel, bootstrap, ordinary, ready, replicas};
 
 #[test]
 fn plain_rollout_keeps_the_roles_in_proportion() {

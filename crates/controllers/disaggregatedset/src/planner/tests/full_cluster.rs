@@ -4,9 +4,9 @@ use std::iter::zip;
 
 use fastrand::Rng;
 
-use crate::controllers::disaggregatedset::planner::RolloutDecision::{self, Blocked};
-use crate::controllers::disaggregatedset::planner::{LeaderOnlyReadyGroups, StepKind};
-use crate::testing::slice::{SliceModel, ready, release_capacity, replicas};
+use crate::planner::RolloutDecision::{self, Blocked};
+use crate::planner::{LeaderOnlyReadyGroups, StepKind};
+use crate::tests::slice_model::{SliceModel, ready, release_capacity, replicas};
 
 #[test]
 fn only_the_roles_without_a_ready_leader_release_their_capacity() {

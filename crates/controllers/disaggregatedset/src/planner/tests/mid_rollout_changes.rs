@@ -1,6 +1,6 @@
 //! Scaling, further updates and rollbacks during a rollout.
 
-use crate::testing::slice::{SliceModel, bootstrap, grow_only, ordinary, ready, replicas};
+use crate::tests::slice_model::{SliceModel, bootstrap, grow_only, ordinary, ready, replicas};
 
 #[test]
 fn scale_up_keeps_more_groups_available_under_both_policies() {

@@ -1,8 +1,10 @@
 //! Rollouts in which `maxUnavailable` covers all groups of some roles, but not of others.
 
-use crate::controllers::disaggregatedset::planner::RolloutDecision::Blocked;
-use crate::controllers::disaggregatedset::planner::needed_max_unavailable;
-use crate::testing::slice::{SliceModel, bootstrap, ordinary, ready, release_capacity, replicas};
+use crate::planner::RolloutDecision::Blocked;
+use crate::planner::needed_max_unavailable;
+use crate::tests::slice_model::{
+    SliceModel, bootstrap, ordinary, ready, release_capacity, replicas,
+};
 
 /// Builds one prefill group with the default limits, and one decode group that must stay available.
 fn llm_d() -> SliceModel {

@@ -5,12 +5,12 @@ use std::iter::zip;
 use fastrand::Rng;
 use lws_api::disaggregatedset::ScaleDownPolicy;
 
-use crate::controllers::disaggregatedset::planner::bounds::Bounds;
-use crate::controllers::disaggregatedset::planner::rename::Renames;
-use crate::controllers::disaggregatedset::planner::{
+use crate::planner::bounds::Bounds;
+use crate::planner::rename::Renames;
+use crate::planner::{
     ReplicaCounts, ReplicaStep, RoleState, RolloutDecision, SliceRollout, StepKind, retire,
 };
-use crate::testing::slice::{SliceModel, ready};
+use crate::tests::slice_model::{SliceModel, ready};
 
 #[test]
 fn every_rollout_completes_in_bounded_steps() {

@@ -1,7 +1,7 @@
 //! The pace of a rollout while groups start or terminate.
 
-use crate::controllers::disaggregatedset::planner::RolloutDecision::Blocked;
-use crate::testing::slice::{SliceModel, ordinary, ready, replicas};
+use crate::planner::RolloutDecision::Blocked;
+use crate::tests::slice_model::{SliceModel, ordinary, ready, replicas};
 
 #[test]
 fn retirement_waits_until_every_target_role_is_ready() {

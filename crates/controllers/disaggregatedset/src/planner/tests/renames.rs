@@ -1,9 +1,7 @@
 //! Updates that remove some roles and add others.
 
-use crate::controllers::disaggregatedset::planner::{
-    RolloutDecision, SharedChild, SharedSubRole, SubRoleGroups, decide,
-};
-use crate::testing::slice::{SliceModel, ordinary, replicas};
+use crate::planner::{RolloutDecision, SharedChild, SharedSubRole, SubRoleGroups, decide};
+use crate::tests::slice_model::{SliceModel, ordinary, replicas};
 
 #[test]
 fn renaming_all_roles_takes_the_steps_of_a_template_change() {

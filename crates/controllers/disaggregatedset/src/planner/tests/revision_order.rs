@@ -1,6 +1,6 @@
 //! The choice among several old revisions.
 
-use crate::testing::slice::{SliceModel, ordinary, ready, replicas};
+use crate::tests::slice_model::{SliceModel, ordinary, ready, replicas};
 
 #[test]
 fn unready_revision_retires_before_newer_ones() {

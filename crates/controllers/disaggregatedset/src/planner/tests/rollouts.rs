@@ -1,6 +1,6 @@
 //! Complete rollouts of a template change, alone or with changed sizes or roles.
 
-use crate::testing::slice::{SliceModel, bootstrap, grow_only, ordinary};
+use crate::tests::slice_model::{SliceModel, bootstrap, grow_only, ordinary};
 
 #[test]
 fn roles_of_one_group_stop_before_their_replacements_start() {

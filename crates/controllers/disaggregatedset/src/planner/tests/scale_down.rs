@@ -1,7 +1,7 @@
 //! A target that has more groups than the spec asks for.
 
-use crate::controllers::disaggregatedset::planner::RolloutDecision::{Blocked, Complete};
-use crate::testing::slice::{SliceModel, ordinary, ready, replicas};
+use crate::planner::RolloutDecision::{Blocked, Complete};
+use crate::tests::slice_model::{SliceModel, ordinary, ready, replicas};
 
 fn immediate(desired: impl AsRef<[u64]>) -> SliceModel {
     SliceModel::desired(desired).surge_only(1).immediate()

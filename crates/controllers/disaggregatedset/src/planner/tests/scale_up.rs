@@ -1,9 +1,9 @@
 //! A scale-up during a rollout, under `scaleUpDuringRollout`.
 
-use crate::controllers::disaggregatedset::planner::RolloutDecision::Blocked;
-use crate::controllers::disaggregatedset::planner::Violation;
-use crate::controllers::disaggregatedset::planner::check::check;
-use crate::testing::slice::{SliceModel, ordinary, ready, release_capacity, replicas};
+use crate::planner::RolloutDecision::Blocked;
+use crate::planner::Violation;
+use crate::planner::check::check;
+use crate::tests::slice_model::{SliceModel, ordinary, ready, release_capacity, replicas};
 
 #[test]
 fn only_an_immediate_scale_up_adds_groups_while_new_ones_are_unready() {

@@ -1,7 +1,7 @@
 //! The next decision in common states of a rollout.
 
-use crate::controllers::disaggregatedset::planner::RolloutDecision::{Blocked, Step};
-use crate::testing::slice::{SliceModel, ordinary, ready, replicas};
+use crate::planner::RolloutDecision::{Blocked, Step};
+use crate::tests::slice_model::{SliceModel, ordinary, ready, replicas};
 
 #[test]
 fn two_roles_take_the_largest_step_within_their_limits() {

@@ -1,7 +1,7 @@
 //! Old groups that are not ready.
 
-use crate::controllers::disaggregatedset::planner::RolloutDecision::{Blocked, Step};
-use crate::testing::slice::{SliceModel, ordinary, ready, replicas};
+use crate::planner::RolloutDecision::{Blocked, Step};
+use crate::tests::slice_model::{SliceModel, ordinary, ready, replicas};
 
 #[test]
 fn unready_groups_can_be_retired() {

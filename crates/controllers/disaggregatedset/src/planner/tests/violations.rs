@@ -1,10 +1,10 @@
 //! Hand-written steps that each break one invariant.
 
-use crate::controllers::disaggregatedset::planner::SliceRollout;
-use crate::controllers::disaggregatedset::planner::Violation::*;
-use crate::controllers::disaggregatedset::planner::bounds::Relax;
-use crate::controllers::disaggregatedset::planner::check::check;
-use crate::testing::slice::{SliceModel, ordinary, ready};
+use crate::planner::SliceRollout;
+use crate::planner::Violation::*;
+use crate::planner::bounds::Relax;
+use crate::planner::check::check;
+use crate::tests::slice_model::{SliceModel, ordinary, ready};
 
 fn start() -> SliceRollout {
     SliceModel::template_change([4, 4]).surge_only(1).rollout()

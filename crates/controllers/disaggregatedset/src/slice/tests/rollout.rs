@@ -1,7 +1,8 @@
 //! Rollouts of roles without sub-roles.
 
+use lws_plan::OnError;
+
 use super::*;
-use crate::plan::OnError;
 
 fn delete(child: &str) -> SliceAction {
     let child = child.into();
@@ -334,7 +335,7 @@ fn deferred_children_are_not_created() {
         roles: ["a".into()].into(),
         suppresses_start_event: true,
     };
-    let slice_plan = crate::controllers::disaggregatedset::slice::plan(&slice, &deferred);
+    let slice_plan = crate::slice::plan(&slice, &deferred);
     assert_eq!(slice_plan.verdict, SliceVerdict::CreatingTarget);
     assert_eq!(slice_plan.actions, [create("b", 0, 2)]);
     assert_eq!(slice_plan.events, []);

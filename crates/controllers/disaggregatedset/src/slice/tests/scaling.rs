@@ -1,9 +1,9 @@
 //! Slices without an old revision.
 
 use jiff::Timestamp;
+use lws_plan::OnError;
 
 use super::*;
-use crate::plan::OnError;
 
 #[test]
 fn creates_missing_children_at_full_size() {

@@ -1,8 +1,8 @@
 //! Slices whose rollout is stopped.
 
 use super::*;
-use crate::controllers::disaggregatedset::planner::ReplicaCounts;
-use crate::testing::slice::sub_role_child;
+use crate::planner::ReplicaCounts;
+use crate::tests::slice_model::sub_role_child;
 
 fn stopped(model: SliceModel, stop: SliceStop) -> Slice {
     Slice {

@@ -1,8 +1,8 @@
 //! Scaling and rollouts of a role `a` that has the sub-roles `x` and `y`.
 
 use super::*;
-use crate::controllers::disaggregatedset::sub_roles::{SubRoleCounts, SubRoleCountsError};
-use crate::testing::slice::{sub_role_child, sub_role_counts};
+use crate::sub_roles::{SubRoleCounts, SubRoleCountsError};
+use crate::tests::slice_model::{sub_role_child, sub_role_counts};
 
 const NONE: &[(&str, u64)] = &[("x", 0), ("y", 0)];
 const ONE_EACH: &[(&str, u64)] = &[("x", 1), ("y", 1)];

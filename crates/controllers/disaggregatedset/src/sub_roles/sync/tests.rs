@@ -1,7 +1,8 @@
 //! The steps that change the sub-role counts of one child LeaderWorkerSet.
 
+use lws_fixtures::{SubRoleWord, parse_sub_roles};
+
 use super::*;
-use crate::testing::{SubRoleWord, parse_sub_roles};
 
 fn counts(value: &str) -> SubRoleCounts {
     SubRoleCounts::parse(value).unwrap()

@@ -7,23 +7,23 @@
 use std::sync::Arc;
 
 use lws_api::names::{annotation, label};
+use lws_fixtures::{
+    NOW, StepExt, assert_requires_current, controlled_by, decode, demo_with, merged, rejecting,
+};
+use lws_model::{Kind, Lws, Phase, Uid};
+use lws_plan::{Intent, Reason};
+use lws_resources::leader_deployment::{DeploymentParameters, leader_deployment};
+use lws_resources::leader_template::LeaderTemplate;
+use lws_resources::service::shared_service;
+use lws_status::conditions::find_true;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::controllers::leaderworkerset::tests::fixture::{
+use crate::tests::fixture::{
     Reconciled, as_stored, key_of, reconcile, reconcile_at, reconcile_with, revision, store_status,
     stored_service, without_children,
 };
-use crate::controllers::leaderworkerset::{LwsSnapshot, MutatedField};
-use crate::model::{Kind, Lws, Phase, Uid};
-use crate::plan::{Intent, Reason};
-use crate::resources::leader_deployment::{DeploymentParameters, leader_deployment};
-use crate::resources::leader_template::LeaderTemplate;
-use crate::resources::service::shared_service;
-use crate::status::conditions::find_true;
-use crate::testing::{
-    NOW, StepExt, assert_requires_current, controlled_by, decode, demo_with, merged, rejecting,
-};
+use crate::{LwsSnapshot, MutatedField};
 
 pub(super) fn hash_lws(patch: Value) -> Lws {
     demo_with(merged(json!({"spec": {"groupIdentity": "Hash"}}), patch))
@@ -69,7 +69,7 @@ pub(super) fn running(lws: Lws, pods: Vec<Arc<Pod>>) -> LwsSnapshot {
 }
 
 fn add_replica_set(snapshot: &mut LwsSnapshot, name: &str, revision_key: &str, replicas: i32) {
-    let built = testing::replica_set("demo", name)
+    let built = lws_fixtures::replica_set("demo", name)
         .uid(name)
         .revision(revision_key)
         .replicas(replicas);

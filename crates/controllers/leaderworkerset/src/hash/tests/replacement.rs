@@ -10,21 +10,17 @@ use std::sync::Arc;
 use lws_api::leaderworkerset::GroupReplacementPolicy;
 use lws_api::leaderworkerset::GroupReplacementPolicy::{Immediate, PostTermination};
 use lws_api::names::{annotation, label};
+use lws_cache::Cache;
+use lws_fixtures::{CacheExt, NOW};
+use lws_policies::hash_leaders::LeaderState;
 use proptest::prelude::*;
 
 use super::reconcile::running;
 use super::*;
-use crate::cache::Cache;
-use crate::controllers::hash_leaders::LeaderState;
-use crate::controllers::leaderworkerset::hash::replacement::{
-    ReplacementInput, start_decisions, unreplaced_groups,
-};
-use crate::controllers::leaderworkerset::start::Start::{self, Now, Wait};
-use crate::controllers::leaderworkerset::start::WaitReason::{
-    OldGroupTerminating, Reclaimed, RestartBackoff, Surplus,
-};
-use crate::controllers::leaderworkerset::tests::fixture;
-use crate::testing::{CacheExt, NOW};
+use crate::hash::replacement::{ReplacementInput, start_decisions, unreplaced_groups};
+use crate::start::Start::{self, Now, Wait};
+use crate::start::WaitReason::{OldGroupTerminating, Reclaimed, RestartBackoff, Surplus};
+use crate::tests::fixture;
 
 /// Returns the decisions by leader name, for `maxSurge: 1` and `maxUnavailable: 2`.
 fn decide_by_name(
@@ -169,10 +165,10 @@ fn surge_slot_counts_as_vacant_only_during_a_rollout() {
     // The revision of one leader, and the replicas of an old ReplicaSet.
     for (revision, old_replicas, expected) in [(REVISION, 0, "d"), ("r0", 0, ""), (REVISION, 1, "")]
     {
-        let lws = testing::demo().hash_identity().max_surge(1).build();
+        let lws = lws_fixtures::demo().hash_identity().max_surge(1).build();
         let first = hash_leader("a").revision(revision).shared();
         let mut snapshot = running(lws, vec![first, admitted("b"), terminating("d")]);
-        let old = testing::replica_set("demo", "rs0").revision("r0");
+        let old = lws_fixtures::replica_set("demo", "rs0").revision("r0");
         let old = old.uid("rs0").replicas(old_replicas).shared();
         snapshot.replica_sets.insert("rs0".into(), old);
         let result = fixture::reconcile(&snapshot);

@@ -3,14 +3,14 @@
 //! [`pods_from`] names the groups `g0`, `g1` and so on; `x`, `y` and `z` are deleted groups. Counts
 //! are written as `<revision>/<group>=<count>`, and `r1` is the current revision.
 
+use lws_model::state::RestartCounts;
+use lws_policies::hash_leaders::{is_replaced, is_surplus};
 use serde_json::Value;
 
 use super::*;
-use crate::controllers::hash_leaders::{is_replaced, is_surplus};
-use crate::controllers::leaderworkerset::hash::restart_counts::{inherit, prune};
-use crate::controllers::leaderworkerset::limits::RolloutLimits;
-use crate::controllers::leaderworkerset::tests::fixture::limits_for;
-use crate::model::state::RestartCounts;
+use crate::hash::restart_counts::{inherit, prune};
+use crate::limits::RolloutLimits;
+use crate::tests::fixture::limits_for;
 
 /// Parses counts that are written as `r1/g0=2 r1/g1=1`.
 fn counts(text: &str) -> RestartCounts {

@@ -1,15 +1,15 @@
 //! In a rollback, fewer groups must stay available, so that failed groups can be deleted.
 
+use lws_cache::Cache;
+use lws_fixtures::{CacheExt, node};
+use lws_policies::capacity::Shortages;
 use serde_json::{Value, json};
 
 use super::reconcile::{hash_lws, running};
 use super::*;
-use crate::cache::Cache;
-use crate::controllers::leaderworkerset::LwsSnapshot;
-use crate::controllers::leaderworkerset::snapshot::non_serving_groups::NonServingGroups;
-use crate::controllers::leaderworkerset::tests::fixture::{reconcile, revision};
-use crate::policies::capacity::Shortages;
-use crate::testing::{CacheExt, node};
+use crate::LwsSnapshot;
+use crate::snapshot::non_serving_groups::NonServingGroups;
+use crate::tests::fixture::{reconcile, revision};
 
 /// Returns the Deployment's `maxUnavailable` for an LWS with 4 replicas and `maxUnavailable: 25%`.
 /// The current revision was created at second 1, and `r0` at second `outdated_created`.
@@ -92,20 +92,20 @@ fn rollback_removes_failed_groups_for_a_restored_one_that_lacks_capacity() {
         let mut snapshot = with_two_revisions(pods, 2);
         let mut cache = Cache::default();
         cache.put(node("n"));
-        cache.put(crate::model::Deployment::clone(
+        cache.put(lws_model::Deployment::clone(
             snapshot.deployment.as_ref().unwrap(),
         ));
         for (position, leader) in snapshot.leaders.iter().enumerate() {
-            let mut pod = crate::model::Pod::clone(leader);
+            let mut pod = lws_model::Pod::clone(leader);
             // The cache checks the name and the owner.
-            pod.meta.key = testing::key(&format!("demo-{position}"));
+            pod.meta.key = lws_fixtures::key(&format!("demo-{position}"));
             pod.meta.controller_ref = None;
             pod.node = if position < 2 { "n" } else { "other" }.into();
             // The cache has no workers, so only a group of one pod can be ready.
             let size = string_map([(annotation::SIZE, "1")]);
             pod.meta.annotations = CompactMap::all(Some(&size));
             if position == unschedulable {
-                (pod.phase, pod.scheduling_failed) = (crate::model::Phase::Pending, true);
+                (pod.phase, pod.scheduling_failed) = (lws_model::Phase::Pending, true);
                 pod.node = "".into();
             }
             cache.put(pod);

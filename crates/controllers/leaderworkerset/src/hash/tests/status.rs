@@ -4,20 +4,20 @@ use std::sync::Arc;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::names::label;
+use lws_fixtures::{NOW, demo_with, describe_conditions, format_conditions};
+use lws_model::Deployment;
+use lws_model::Timers;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::controllers::leaderworkerset::LwsSnapshot;
-use crate::controllers::leaderworkerset::hash::status::{HashStatusInput, summarize};
-use crate::controllers::leaderworkerset::status::update::build_status;
-use crate::controllers::leaderworkerset::tests::fixture::without_children;
-use crate::model::Deployment;
-use crate::model::Timers;
-use crate::testing::{NOW, demo_with, describe_conditions, format_conditions};
+use crate::LwsSnapshot;
+use crate::hash::status::{HashStatusInput, summarize};
+use crate::status::update::build_status;
+use crate::tests::fixture::without_children;
 
 /// Starts a Deployment of revision `r1` that has observed its generation, 2.
 fn deployment() -> Builder<Deployment> {
-    testing::deployment("demo")
+    lws_fixtures::deployment("demo")
         .revision(REVISION)
         .generation(2)
         .observed_generation(2)
@@ -165,7 +165,7 @@ fn unobserved_deployment_keeps_a_set_available_but_does_not_make_it_so() {
         let counted = deployment().current(2).ready(2).updated(2);
         let mut snapshot = snapshot(2, Some(counted.observed_generation(1)), leaders);
         let status = &mut Arc::make_mut(&mut snapshot.lws).status;
-        status.conditions = testing::parse_conditions(before);
+        status.conditions = lws_fixtures::parse_conditions(before);
         status.record.available = before == "Available=True";
         let after = format_conditions(&conditions(&snapshot, &[]));
         assert_eq!(after.contains("Available=True"), is_available, "{after}");

@@ -9,8 +9,8 @@
 use super::{
     GroupState, GroupStates, Rollout, RolloutStep, StsState, count, count_except, first_accepted,
 };
-use crate::controllers::leaderworkerset::limits::RolloutLimits;
-use crate::controllers::leaderworkerset::stop::NewGroups;
+use crate::limits::RolloutLimits;
+use crate::stop::NewGroups;
 
 /// Returns the next replicas and partition of a rollout that is paused or past its deadline. The
 /// partition stays above all old groups, so none is replaced.
@@ -174,13 +174,13 @@ impl StoppedRollout<'_> {
 
 #[cfg(test)]
 mod tests {
+    use lws_fixtures::parse_groups;
     use proptest::prelude::*;
 
     use super::*;
-    use crate::controllers::leaderworkerset::tests::fixture::limits_for;
-    use crate::testing::parse_groups;
+    use crate::tests::fixture::limits_for;
 
-    /// A StatefulSet with one [letter](crate::testing::GroupLetter) per replica.
+    /// A StatefulSet with one [letter](lws_fixtures::GroupLetter) per replica.
     struct Stopped<'a> {
         groups: &'a str,
         partition: u32,

@@ -9,11 +9,11 @@
 
 mod unready_groups;
 
+use lws_fixtures::{GroupLetter, parse_groups};
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::testing::{GroupLetter, parse_groups};
 
 /// The replicas and rolling update configuration of a LeaderWorkerSet.
 struct Config {

@@ -1,18 +1,18 @@
 //! Replica counts and conditions with `groupIdentity: Ordinal`.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-
-use super::*;
-use crate::controllers::leaderworkerset::status::update::{StatusUpdate, build_status};
-use crate::controllers::leaderworkerset::tests::fixture::limits_for;
-use crate::model::Health;
-use crate::model::Lws;
-use crate::model::Timers;
-use crate::testing::{
+use lws_fixtures::{
     NOW, default_lws, describe_conditions, format_conditions, parse_conditions, parse_groups,
 };
+use lws_model::Health;
+use lws_model::Lws;
+use lws_model::Timers;
 
-/// Returns one group per [`GroupLetter`](crate::testing::GroupLetter).
+use super::*;
+use crate::status::update::{StatusUpdate, build_status};
+use crate::tests::fixture::limits_for;
+
+/// Returns one group per [`GroupLetter`](lws_fixtures::GroupLetter).
 fn groups(codes: &str, exhausted: &[u32]) -> Vec<OrdinalGroup> {
     parse_groups(codes)
         .map(|(index, group)| OrdinalGroup {

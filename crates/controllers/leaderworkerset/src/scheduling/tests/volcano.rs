@@ -5,18 +5,18 @@
 use std::sync::Arc;
 
 use lws_api::names::{annotation, label};
+use lws_fixtures::{
+    NOW, cached_map, controlled_by, default_lws, demo_with, leader, volcano, volcano_group,
+};
+use lws_model::{Capabilities, Lws, Pod, ServedKinds};
+use lws_plan::Reason;
 use serde_json::{Value, json};
 
 use super::condition;
-use crate::controllers::leaderworkerset::tests::fixture::{
+use crate::tests::fixture::{
     change_leader_sts, key_of, reconcile, two_ready_groups, without_children,
 };
-use crate::controllers::leaderworkerset::{LwsSnapshot, plan};
-use crate::model::{Capabilities, Lws, Pod, ServedKinds};
-use crate::plan::Reason;
-use crate::testing::{
-    NOW, cached_map, controlled_by, default_lws, demo_with, leader, volcano, volcano_group,
-};
+use crate::{LwsSnapshot, plan};
 
 fn with_scheduling(scheduling: Value) -> Lws {
     demo_with(json!({"spec": {"scheduling": scheduling}}))

@@ -10,14 +10,14 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use lws_api::disaggregatedset::ScaleUpPolicy;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{ds_label, label};
+use lws_cache::Cache;
+use lws_model::numbers::{count, unsigned};
+use lws_model::{Ds, Group, GroupView, IntOrPercent, Lws, Placement, Pod, Round, state};
+use lws_policies::capacity::{Lack, Shortage};
+use lws_resources::requests::devices;
 
 use super::StartOrder;
-use crate::cache::Cache;
-use crate::controllers::leaderworkerset::limits::RolloutLimits;
-use crate::model::numbers::{count, unsigned};
-use crate::model::{Ds, Group, GroupView, IntOrPercent, Lws, Placement, Pod, Round, state};
-use crate::policies::capacity::{Lack, Shortage};
-use crate::resources::requests::devices;
+use crate::limits::RolloutLimits;
 
 /// If a leader is bound within this time of the start of a rollout, its node was already free.
 const IMMEDIATE_BINDING: SignedDuration = SignedDuration::from_secs(2);

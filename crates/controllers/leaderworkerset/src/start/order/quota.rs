@@ -5,14 +5,14 @@
 
 use jiff::Timestamp;
 use lws_api::names::label;
+use lws_cache::Cache;
+use lws_model::state::reclaims;
+use lws_model::{Lws, Placement};
+use lws_plan::denial::LEADER_DENIAL;
 use serde_json::Value;
 
 use super::StartOrder;
 use super::observe::NewTemplate;
-use crate::cache::Cache;
-use crate::model::state::reclaims;
-use crate::model::{Lws, Placement};
-use crate::plan::denial::LEADER_DENIAL;
 
 /// Returns whether a ResourceQuota blocks a group whose turn it is to start. Checks `lws` and the
 /// other LeaderWorkerSets of its DisaggregatedSet.

@@ -1,11 +1,11 @@
 //! The order of starts in a rollout.
 
 use lws_api::names::{annotation, ds_annotation, ds_label};
+use lws_fixtures::{NOW, controller_revision, deletes_only_if_unchanged, disaggregated_set};
+use lws_plan::denial::ApiDenial;
 
 use super::*;
-use crate::controllers::leaderworkerset::LeaderDenial;
-use crate::plan::denial::ApiDenial;
-use crate::testing::{NOW, controller_revision, deletes_only_if_unchanged, disaggregated_set};
+use crate::LeaderDenial;
 
 fn both_identities(set: Builder<Lws>) -> [Builder<Lws>; 2] {
     [set.clone(), set.hash_identity()]

@@ -1,11 +1,11 @@
 //! The waits of an Ordinal leader outside a rollout. `hash::tests` has those of Hash leaders.
 
 use lws_api::names::annotation;
+use lws_fixtures::{StepExt, at, secs, service};
+use lws_model::unsupported::Unsupported;
 
 use super::*;
-use crate::controllers::leaderworkerset::LeaderDenial;
-use crate::model::unsupported::Unsupported;
-use crate::testing::{StepExt, at, secs, service};
+use crate::LeaderDenial;
 
 fn only_group() -> Builder<Lws> {
     set("a", 0, 1).replicas(1)

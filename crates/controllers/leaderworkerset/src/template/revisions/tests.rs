@@ -2,11 +2,11 @@
 
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::annotation;
+use lws_fixtures::{controller_revision, decode, default_lws, demo_with};
 use serde_json::json;
 
 use super::*;
-use crate::controllers::leaderworkerset::tests::fixture::key_of;
-use crate::testing::{controller_revision, decode, default_lws, demo_with};
+use crate::tests::fixture::key_of;
 
 fn stored(key: &str, number: i64, owner: Option<&str>, data: &Value) -> Arc<Revision> {
     let revision = controller_revision(&format!("demo-{key}-{number}"), number)

@@ -168,7 +168,11 @@ fn claims_of_a_child_follow_the_policy_of_its_role() {
     let steps = |cache: &Cache| claims::plan(&observe(default_lws().key(), cache).unwrap());
     let mut child = cache("DisaggregatedSet");
     assert_eq!(steps(&child), []);
-    child.put_json(Kind::PersistentVolumeClaim, claim("1", THIS_LWS, None));
+    lws_fixtures::put_json(
+        &mut child,
+        Kind::PersistentVolumeClaim,
+        claim("1", THIS_LWS, None),
+    );
     assert_requires_current(Kind::DisaggregatedSet, &steps(&child), Reason::ClaimDiffers);
 }
 

@@ -3,16 +3,16 @@
 use std::sync::Arc;
 
 use lws_api::names::{GROUP_READY, annotation, ds_label, label};
-use serde_json::{Value, json};
-
-use crate::cache::Cache;
-use crate::model::{Kind, Lws, Pdb, Pod};
-use crate::plan::Reason;
-use crate::policies::disruption::budget::{BUDGET_MANAGED, DisruptionBudgets};
-use crate::testing::{
+use lws_cache::Cache;
+use lws_fixtures::{
     Builder, CacheExt, StepExt, disaggregated_set, key, leader, lws, merged, pod, step_reasons,
     worker,
 };
+use lws_model::{Kind, Lws, Pdb, Pod};
+use lws_plan::Reason;
+use serde_json::{Value, json};
+
+use crate::disruption::budget::{BUDGET_MANAGED, DisruptionBudgets};
 
 /// Starts the LeaderWorkerSet `x`.
 fn protected(size: i32, max_unavailable: u32) -> Builder<Lws> {
@@ -162,7 +162,7 @@ fn open_budget_allows_no_more_when_the_workers_of_a_replacement_become_ready() {
                 cache.put(pod);
             }
             let pdb = created(&observe(&cache));
-            cache.put_json(Kind::PodDisruptionBudget, pdb.clone());
+            lws_fixtures::put_json(&mut cache, Kind::PodDisruptionBudget, pdb.clone());
             assert!(observe(&cache).protection().unwrap().0.limits_evictions());
             for worker in group("x", index, 4).into_iter().skip(1) {
                 cache.put(worker.version(2));
@@ -278,7 +278,7 @@ fn broken_group_is_left_out_of_a_closed_budget_if_the_user_has_one_for_the_leade
     let selector = json!({"matchLabels": {label::WORKER_INDEX: "0"}});
     let metadata = json!({"namespace": "ns", "name": "mine"});
     let mine = json!({"metadata": metadata, "spec": {"selector": selector}});
-    cache.put_json(Kind::PodDisruptionBudget, mine);
+    lws_fixtures::put_json(&mut cache, Kind::PodDisruptionBudget, mine);
     let pdb = created(&observe(&cache));
     assert_eq!(
         (selected(&pdb, &cache).len(), allowed(&pdb, &cache)),
@@ -305,12 +305,12 @@ fn budget_selects_the_pods_that_users_budgets_leave() {
         for (index, selector) in selectors.iter().enumerate() {
             let metadata = json!({"namespace": "ns", "name": format!("mine-{index}")});
             let pdb = json!({"metadata": metadata, "spec": {"selector": selector}});
-            cache.put_json(Kind::PodDisruptionBudget, pdb);
+            lws_fixtures::put_json(&mut cache, Kind::PodDisruptionBudget, pdb);
         }
         let pdb = created(&observe(&cache));
         let actual = (selected(&pdb, &cache).len(), allowed(&pdb, &cache));
         assert_eq!(actual, (pods, 1), "{selectors:?}");
-        cache.put_json(Kind::PodDisruptionBudget, pdb);
+        lws_fixtures::put_json(&mut cache, Kind::PodDisruptionBudget, pdb);
         let (protection, _) = observe(&cache).protection().unwrap();
         let reason: &str = protection.into();
         assert_eq!(reason, expected, "{selectors:?}");
@@ -326,7 +326,7 @@ fn budget_that_selects_only_leaders_is_widened_in_one_write() {
         current.clone(),
         json!({"spec": {"selector": leaders, "minAvailable": 3}}),
     );
-    cache.put_json(Kind::PodDisruptionBudget, earlier.clone());
+    lws_fixtures::put_json(&mut cache, Kind::PodDisruptionBudget, earlier.clone());
     let budgets = observe(&cache);
     assert!(!budgets.protection().unwrap().0.limits_evictions());
     let steps = budgets.plan(|_| Some(4));
@@ -401,7 +401,7 @@ fn role_has_one_budget_for_all_its_children() {
 fn removed_role_keeps_its_budget_while_it_has_children() {
     let mut cache = role_with_two_children();
     let pdb = created(&observe_role(&cache));
-    cache.put_json(Kind::PodDisruptionBudget, pdb);
+    lws_fixtures::put_json(&mut cache, Kind::PodDisruptionBudget, pdb);
     cache.put(
         disaggregated_set("pd")
             .version(2)
@@ -424,5 +424,5 @@ fn removed_role_keeps_its_budget_while_it_has_children() {
     }
     let steps = observe_role(&cache).plan(|_| Some(0));
     assert_eq!(step_reasons(&steps), [Reason::PdbObsolete]);
-    assert!(crate::testing::deletes_only_if_unchanged(&steps[0]));
+    assert!(lws_fixtures::deletes_only_if_unchanged(&steps[0]));
 }

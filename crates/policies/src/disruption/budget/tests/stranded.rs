@@ -13,16 +13,16 @@
 use std::iter::zip;
 
 use lws_api::names::{GROUP_READY, annotation, ds_label, label};
-use serde_json::{Value, json};
-
-use crate::cache::Cache;
-use crate::model::Timers;
-use crate::model::{Lws, Node, Pdb, Pod};
-use crate::policies::disruption::budget::DisruptionBudgets;
-use crate::policies::disruption::eviction::{EvictionDecision, EvictionRequest, decide};
-use crate::testing::{
+use lws_cache::Cache;
+use lws_fixtures::{
     Builder, CacheExt, StepExt, at, disaggregated_set, key, leader, lws, worker, worker_sts,
 };
+use lws_model::Timers;
+use lws_model::{Lws, Node, Pdb, Pod};
+use serde_json::{Value, json};
+
+use crate::disruption::budget::DisruptionBudgets;
+use crate::disruption::eviction::{EvictionDecision, EvictionRequest, decide};
 
 fn node(name: &str, is_cordoned: bool) -> Builder<Node> {
     Builder::from_json(json!({"metadata": {"name": name}, "spec": {"unschedulable": is_cordoned}}))

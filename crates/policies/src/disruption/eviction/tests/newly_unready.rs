@@ -1,7 +1,8 @@
 //! Evictions of a group that was ready until second 0.
 
+use lws_fixtures::node;
+
 use super::*;
-use crate::testing::node;
 
 /// Caches a set of 2 replicas whose other group is missing, so that the policy needs this one.
 fn busy(set: Builder<Lws>) -> Cache {

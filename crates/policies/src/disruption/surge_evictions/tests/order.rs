@@ -2,16 +2,16 @@
 
 use jiff::Timestamp;
 use lws_api::names::{annotation, label};
-use serde_json::{Value, json};
-
-use super::super::Replacements;
-use super::{decided, scheduled, store, with_surge_eviction};
-use crate::cache::Cache;
-use crate::model::Lws;
-use crate::model::state::replacements::{Cause, Milestone, Replacement, State};
-use crate::testing::{
+use lws_cache::Cache;
+use lws_fixtures::{
     Builder, CacheExt, NOW, at, leader, node, service, step_reasons, worker, worker_sts,
 };
+use lws_model::Lws;
+use lws_model::state::replacements::{Cause, Milestone, Replacement, State};
+use serde_json::{Value, json};
+
+use super::super::{Replacements, release};
+use super::{decided, scheduled, store, with_surge_eviction};
 
 /// A set of one group, in a namespace of its own, with one more group that wants nodes.
 #[derive(Clone)]
@@ -253,8 +253,7 @@ fn release_is_stored_first_and_keeps_the_successor_gated() {
 
 #[test]
 fn extra_group_is_deleted_with_a_short_grace_period() {
-    use crate::controllers::leaderworkerset::eviction_surge::release;
-    use crate::plan::{Intent, Reason};
+    use lws_plan::{Intent, Reason};
 
     let own = returning("bb").with(|it| it.release_time = Some(NOW));
     let (set, cache) = fleet(&own, &[]);

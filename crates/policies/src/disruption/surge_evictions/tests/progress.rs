@@ -1,8 +1,9 @@
 //! When the wait of an eviction starts again, within one set.
 
+use lws_fixtures::{NOW, at};
+use lws_model::state::replacements::{Cause, Milestone, Replacement, State};
+
 use super::{cluster, decided, store, with_surge_eviction};
-use crate::model::state::replacements::{Cause, Milestone, Replacement, State};
-use crate::testing::{NOW, at};
 
 #[test]
 fn wait_measures_the_time_without_progress() {

@@ -3,20 +3,17 @@
 use std::sync::Arc;
 
 use lws_api::names::{annotation, ds_label};
+use lws_cache::Cache;
+use lws_disaggregatedset::readiness;
+use lws_fixtures::*;
+use lws_model::Timers;
+use lws_model::{Lws, Pod};
+use lws_policies::capacity::cannot_serve;
+use lws_policies::disruption::groups::is_evictable;
 use serde_json::json;
 
-use crate::cache::Cache;
-use crate::controllers::capacity;
-use crate::controllers::disaggregatedset::readiness;
-use crate::controllers::disaggregatedset::slice::planner_input;
-use crate::controllers::leaderworkerset::tests::fixture::{reconcile, revision, without_children};
-use crate::controllers::leaderworkerset::{self, ordinal};
-use crate::model::Timers;
-use crate::model::{Lws, Pod};
-use crate::policies::capacity::cannot_serve;
-use crate::policies::disruption::groups::is_evictable;
-use crate::testing::slice::{SliceModel, ready};
-use crate::testing::*;
+use crate::ordinal;
+use crate::tests::fixture::{reconcile, revision, without_children};
 
 /// Caches `set` with its leader StatefulSet and `leaders`, which have the revision `v1`.
 fn add(cache: &mut Cache, set: &Lws, leaders: impl IntoIterator<Item = Builder<Pod>>) {
@@ -47,7 +44,7 @@ fn group_is_partially_scheduled_if_a_quota_rejects_its_worker() {
         add(&mut cache, &set, [leader("demo", 0).size(3).on_node("a")]);
         cache.put(worker_sts("demo", 0));
         let members = cache.group(cache.pod(&key("demo-0")).unwrap());
-        let pending = leaderworkerset::observe(set.key(), &cache).unwrap().pending;
+        let pending = crate::observe(set.key(), &cache).unwrap().pending;
         let answers = [
             members.is_partially_scheduled(&set),
             pending.iter().any(|group| group.is_reclaimable),
@@ -71,7 +68,7 @@ fn failed_group_whose_containers_are_ready_again_does_not_serve() {
         let pod = pod.annotation(annotation::GROUP_RECREATE_PENDING, recreate_pending);
         let mut cache = Cache::default();
         add(&mut cache, &set, [pod.clone()]);
-        let snapshot = leaderworkerset::observe(set.key(), &cache).unwrap();
+        let snapshot = crate::observe(set.key(), &cache).unwrap();
         let groups = ordinal::groups::groups(&snapshot, "v1", |_| false, &Timers::new(NOW));
         let role = readiness::observe(&set, &cache).unwrap();
         let answers = [
@@ -119,7 +116,7 @@ fn role_is_unscheduled_only_without_a_scheduled_group_and_a_queue_causes_no_recl
         let loading = cache.group(cache.pod(&key("prefill-0")).unwrap());
         assert_eq!(cannot_serve(&loading, &role("prefill"), &cache), reclaims);
         // The capacity controller does not look at a set that is only queued.
-        let competing = capacity::observe(&key("decode").namespace, &cache).unwrap_or_default();
+        let competing = lws_capacity::observe(&key("decode").namespace, &cache).unwrap_or_default();
         let has_precedence = competing
             .pending_sets
             .iter()
@@ -153,19 +150,4 @@ fn only_a_revision_that_is_newer_than_the_target_is_rolled_back() {
     let rollback = set.rollback("2");
     assert!(!rollback.is_rollback);
     assert_eq!(Vec::from_iter(rollback.rolled_back), ["3"]);
-
-    let mut roles = SliceModel::desired([3])
-        .old(ready([1]))
-        .old(ready([1]))
-        .target(ready([1]))
-        .with_children();
-    roles.revision = roles.child("2-a").revision.clone();
-    for child in &mut roles.children {
-        child.counts.as_mut().unwrap().leader_only_ready.count = 1;
-    }
-    let newest_first = planner_input(&roles).1.unwrap().old;
-    assert_eq!(
-        [1, 0].map(|index| newest_first[index][0].leader_only_ready.count),
-        [1, 0]
-    );
 }
