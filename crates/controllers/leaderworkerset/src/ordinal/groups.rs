@@ -159,7 +159,13 @@ pub(crate) fn sts_state(
         on_delete: sts.on_delete,
         is_unobserved: !sts.is_observed(),
         is_edited: is_edited(snapshot, revision_key),
-        surge_lacks_capacity: may_replace && surge_lacks_capacity(snapshot, limits, revision_key),
+        // Report no lack of capacity while the old groups have only just become unready. The surge
+        // groups of a rollback can be pending for days, and one failed probe would otherwise get an
+        // old group replaced.
+        // Test: `old_group_keeps_its_nodes_during_its_first_unready_minute`.
+        surge_lacks_capacity: may_replace
+            && surge_lacks_capacity(snapshot, limits, revision_key)
+            && !non_serving.may_all_recover(revision_key, timers),
         old_groups_cannot_serve: may_replace
             && non_serving.are_all_down_for_good(revision_key, limits.desired_replicas, timers),
         rejects_old_leaders: rejects_old_leaders(snapshot, sts, revision_key),

@@ -51,6 +51,11 @@ impl RetirementCandidate {
     fn revision(&self) -> &str {
         self.members.leader.meta.label(label::REVISION)
     }
+
+    fn may_recover(&self, timers: &Timers) -> bool {
+        let group = &self.members;
+        timers.is_before(recovery::rollout_deadline(&group.leader, &group.workers))
+    }
 }
 
 impl NonServingGroups {
@@ -166,6 +171,14 @@ impl NonServingGroups {
             && groups.all(|group| self.is_down_for_good(group, timers))
     }
 
+    /// Returns whether old groups with an unready leader exist, and all of them became unready so
+    /// recently that they may still recover.
+    pub(crate) fn may_all_recover(&self, revision: &str, timers: &Timers) -> bool {
+        let unready = self.old(revision).filter(|it| !it.members.leader.ready);
+        let mut groups = unready.peekable();
+        groups.peek().is_some() && groups.all(|it| it.may_recover(timers))
+    }
+
     /// Counts the unready groups whose revision is not `revision`.
     pub(crate) fn count_old(&self, revision: &str) -> u32 {
         count(self.old(revision))
@@ -183,8 +196,7 @@ impl NonServingGroups {
         timers: &Timers,
     ) -> Vec<&Pod> {
         let stays_down = |it: &RetirementCandidate| {
-            let until = recovery::rollout_deadline(&it.members.leader, &it.members.workers);
-            rolled_back.contains(it.revision()) && !timers.is_before(until)
+            rolled_back.contains(it.revision()) && !it.may_recover(timers)
         };
         let mut groups = Vec::from_iter(self.old(revision).filter(|it| {
             self.demand.could_use(&it.members)

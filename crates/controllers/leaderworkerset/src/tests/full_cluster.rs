@@ -233,6 +233,28 @@ fn surge_lacks_capacity_only_if_its_new_groups_lack_nodes_or_quota() {
 }
 
 #[test]
+fn old_group_keeps_its_nodes_during_its_first_unready_minute() {
+    // The group has been unready since second 0. The last one has never finished loading.
+    for (created, now, wait) in [(-600, 10, Some(50)), (-600, 60, None), (-5, 10, None)] {
+        let mut cache = cluster("bbb", &[]);
+        let old = owned_leader(0).on_node("node").created_at(at(created));
+        cache.put(old.unready_since(NOW));
+        cache.put(unschedulable(owned_leader(2).revision("new")));
+        let snapshot = observe(&key("demo"), &cache).unwrap();
+        let sts = snapshot.leader_sts.as_deref().unwrap();
+        let timers = Timers::new(at(now));
+        let state = sts_state(&snapshot, sts, limits_for(2), "new", &timers);
+        assert_eq!(
+            state.surge_lacks_capacity,
+            wait.is_none(),
+            "{created} {now}"
+        );
+        let delay = timers.requeue_after();
+        assert_eq!(delay.map(|it| it.as_secs()), wait);
+    }
+}
+
+#[test]
 fn missing_claim_of_the_surge_replaces_no_revision_that_has_been_available() {
     for (was_available, expected) in [("old", false), ("new", true)] {
         let mut cache = cluster("bbb bbb", &[("ReplicaFailure", "True", "ClaimMissing")]);
