@@ -10,7 +10,9 @@ use lws_api::record::RolloutPhase;
 use lws_cache::{Cache, RoleScope};
 use lws_model::numbers::{count, unsigned};
 use lws_model::recovery::ROLLOUT_TOLERANCE;
-use lws_model::{Health, Lws, Pod, Revision, state, was_applied_after_failure, was_rolled_back};
+use lws_model::{
+    Group, Health, Lws, Pod, Revision, state, was_applied_after_failure, was_rolled_back,
+};
 
 use super::outage::{copy_of, is_down};
 use super::shortage::UnscheduledRole;
@@ -135,7 +137,17 @@ fn lacks_groups(rollout: BadRollout, stable: &str, target: &str, lws: &Lws, cach
     let present = count(old.iter().filter(|it| counts_as_replica(it, lws, cache)));
     let has_new_group = new.iter().any(|leader| !leader.meta.is_terminating());
     match rollout {
-        BadRollout::Reverted => replicas == 0 || present < unsigned(replicas) || has_new_group,
+        // Let an old surge group finish its load first. The retried rollout would otherwise count
+        // on that group, and replace a pending one that this function then misses again.
+        // Test: `usual`, in which a set is scaled up beside a crashing revision.
+        BadRollout::Reverted => {
+            let mut groups = old.iter().map(|it| cache.group(it));
+            let is_loading = |it: &Group| !it.is_ready && it.is_loading(lws);
+            replicas == 0
+                || present < unsigned(replicas)
+                || has_new_group
+                || groups.any(|it| is_surge_index(&it.leader, lws) && is_loading(&it))
+        }
         // During a stalled or paused rollout, a scale-up adds old groups anyway. Restore the old
         // template only if the rollout has replaced the last old group, because nothing else would
         // bring that group back.
@@ -163,10 +175,14 @@ fn counts_as_replica(leader: &Arc<Pod>, lws: &Lws, cache: &Cache) -> bool {
     // serves.
     // Tests: `crashed_group_returns_beside_a_hang_after_old_failures`,
     // `bad_rollout_and_undo_while_a_node_is_away`.
-    if !leader.is_hash() && leader.meta.group_index() >= Some(unsigned(lws.spec.replicas())) {
+    if is_surge_index(leader, lws) {
         return Health::of_leader(leader) == Health::Serving;
     }
     leader.is_exhausted() || !cache.group(leader).placement(lws).is_in_transit()
+}
+
+fn is_surge_index(leader: &Pod, lws: &Lws) -> bool {
+    !leader.is_hash() && leader.meta.group_index() >= Some(unsigned(lws.spec.replicas()))
 }
 
 /// Returns whether a revision other than `stable` has been available and still has a group.
