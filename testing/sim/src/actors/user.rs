@@ -226,6 +226,12 @@ pub enum UserAction {
     FailRequests(u64),
 }
 
+/// Returns the action that cordons or uncordons a node.
+pub fn set_cordon(name: &str, is_cordoned: bool) -> UserAction {
+    let patch = json!({"spec": {"unschedulable": is_cordoned.then_some(true)}});
+    UserAction::Patch(Key::new(Kind::Node, "", name), patch)
+}
+
 /// A disruption of one pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PodFault {

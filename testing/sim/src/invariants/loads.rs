@@ -148,7 +148,8 @@ impl<'a> Deletion<'a> {
     }
 
     /// Returns whether the user has replaced the group's image before it served, or has returned to
-    /// an earlier one.
+    /// an earlier one. The first image counts only in a DisaggregatedSet, where upstream too retires a
+    /// revision that has no ready group.
     fn was_given_up(&self) -> bool {
         let image = self.leader.pointer(IMAGE);
         let first_served = |image| {
@@ -161,7 +162,7 @@ impl<'a> Deletion<'a> {
         });
         image != target
             && match (first_served(image), first_served(target)) {
-                (None, _) => has_any_served,
+                (None, _) => has_any_served || !label(self.leader, ds_label::ROLE).is_empty(),
                 (Some(own), target) => target.is_some_and(|it| it < own),
             }
     }

@@ -254,7 +254,9 @@ fn groups_that_serve_nothing() -> Vec<Scenario> {
             let mut experiment = fails_at_every_start(seed, ImageFault::Hangs);
             experiment.policies["failurePolicy"]["startupDeadlineSeconds"] = json!(DEADLINE);
             experiment.has_quota = seed % 8 >= 4;
-            serves_after_at_most(DEADLINE + seconds_to_take_over(&experiment), experiment)
+            // A late fix finds the group in its second start.
+            let deadline = experiment.events[2].0.next_multiple_of(DEADLINE);
+            serves_after_at_most(deadline + seconds_to_take_over(&experiment), experiment)
         }),
         scenario("old_role_gets_its_nodes_back_without_policies", |seed| {
             let (replicas, image) = [([1, 1], "v2"), ([1, 2], MISTYPED)][seed as usize / 2 % 2];

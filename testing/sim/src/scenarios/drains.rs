@@ -23,7 +23,10 @@ pub fn scenarios() -> Vec<Scenario> {
     let drift = || [Drift("node-a"), Drift("node-b")];
     vec![
         scripted("two_drains_at_once", move |set| {
+            // The scheduler could otherwise put every pod on the node that is not drained.
             set.running(1)
+                .with(|setup| setup.user_actions.insert(0, set_cordon("node-c", true)))
+                .then([set_cordon("node-c", false)])
                 .then(drains())
                 .check(no_replacement_is_deleted)
         }),

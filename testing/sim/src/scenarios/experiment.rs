@@ -764,7 +764,6 @@ impl Node {
     }
 
     fn cordon(&self, is_cordoned: bool) -> UserAction {
-        let patch = json!({"spec": {"unschedulable": is_cordoned.then_some(true)}});
-        Patch(Key::new(Kind::Node, "", self.name), patch)
+        set_cordon(self.name, is_cordoned)
     }
 }

@@ -34,11 +34,6 @@ pub fn add_nodes(numbers: Range<usize>) -> impl Iterator<Item = UserAction> {
     nodes.map(|(key, node)| Create(key, node))
 }
 
-pub fn set_cordon(name: &str, is_cordoned: bool) -> UserAction {
-    let patch = json!({"spec": {"unschedulable": is_cordoned.then_some(true)}});
-    Patch(Key::new(Kind::Node, "", name), patch)
-}
-
 /// Creates one node for each pod, installs the models, and waits until they are available.
 ///
 /// The models must be sorted by namespace. Their pods then fill the nodes in that order, whatever

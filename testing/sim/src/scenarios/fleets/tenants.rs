@@ -63,7 +63,7 @@ fn crash_on_a_full_pool(seed: u64) -> Case {
     pool::running(&models, pool::LOAD_SECONDS)
         .seed(seed)
         .then(pool::add_nodes(4..6))
-        .then([pool::set_cordon(nodes[1], true), Drain(nodes[0]), Wait(600)])
+        .then([set_cordon(nodes[1], true), Drain(nodes[0]), Wait(600)])
         .then([
             DeleteNode(nodes[0]),
             DeleteNode(nodes[1]),

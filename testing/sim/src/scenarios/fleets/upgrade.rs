@@ -148,7 +148,7 @@ impl Upgrade {
                     .map(|(image, fault)| SetImageFault(image, Some(fault))),
             )
             .then(pool::add_nodes(old..first_successor))
-            .then(cordoned.map(|name| pool::set_cordon(name, true)))
+            .then(cordoned.map(|name| set_cordon(name, true)))
             .then([UpgradePool(upgrade)])
             .then(crash.into_iter().flatten())
             .then([UntilPoolUpgraded, Wait(rest), Stop])
