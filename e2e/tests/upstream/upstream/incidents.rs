@@ -6,8 +6,8 @@
 use std::cell::RefCell;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
-use lws_e2e::fixtures::capacity::{NEW, OLD};
+use anyhow::{Result, bail, ensure};
+use lws_e2e::fixtures::capacity::{NEW, OLD, wait_for_bound_pods};
 use lws_e2e::fixtures::model::{Fault, Model, ONE_GROUP, RECOVERY, Roles, TWO_ROLES, with_model};
 use lws_e2e::fixtures::starts::Start;
 use lws_e2e::{NamespaceState, TestContext, on_cluster};
@@ -26,6 +26,8 @@ const CASES_AT_ONCE: usize = 24;
 
 #[derive(Clone, Copy, Debug)]
 enum Incident {
+    /// The set starts with an image that hangs, and the user then corrects it.
+    FirstImageHangs,
     Crash,
     /// The old image cannot be pulled until the incidents are over.
     CrashWithoutImage,
@@ -59,6 +61,7 @@ struct Case {
 
 fn cases() -> Vec<Case> {
     let mut stories = Vec::from_iter(FAULTS.into_iter().chain(UPDATES).map(|it| (it, None)));
+    stories.push((Incident::FirstImageHangs, None));
     stories.push((Incident::Crash, Some(Incident::Drain)));
     stories.push((Incident::CrashAndHang, Some(Incident::Update(Start::Loads))));
     for fault in FAULTS {
@@ -159,10 +162,14 @@ async fn run<T: Copy + std::fmt::Debug>(
 async fn recovers(mut model: Model<'_>, case: Case, timeout: Duration) -> Result<bool> {
     model.load = LOAD;
     let spare_groups = usize::from(case.has_spare_nodes) * case.roles.len();
-    let leader = model.start(spare_groups).await?;
     let (first, second) = case.incidents;
+    if matches!(first, Incident::FirstImageHangs) {
+        return serves_after_a_first_image_that_hangs(&model, spare_groups, timeout).await;
+    }
+    let leader = model.start(spare_groups).await?;
     for incident in [Some(first), second].into_iter().flatten() {
         match incident {
+            Incident::FirstImageHangs => bail!("the set has already started"),
             Incident::Crash => model.inject(Fault::Crash, &leader).await?,
             Incident::CrashWithoutImage => {
                 model.old.set(Start::LacksImage);
@@ -197,5 +204,22 @@ async fn recovers(mut model: Model<'_>, case: Case, timeout: Duration) -> Result
     let waited = model
         .ctx
         .wait_for_within(timeout, "the model serves", serves);
+    Ok(waited.await.is_ok())
+}
+
+async fn serves_after_a_first_image_that_hangs(
+    model: &Model<'_>,
+    spare_groups: usize,
+    timeout: Duration,
+) -> Result<bool> {
+    let ctx = model.ctx;
+    ctx.add_gpu_nodes("a", model.pods() + 2 * spare_groups, 1)
+        .await?;
+    model.new.set(Start::Hangs);
+    model.apply(NEW).await?;
+    wait_for_bound_pods(ctx, model.pods()).await?;
+    sleep(BETWEEN_INCIDENTS).await;
+    model.apply(OLD).await?;
+    let waited = ctx.wait_for_within(timeout, "the model serves", |it| model.serves(it, OLD));
     Ok(waited.await.is_ok())
 }
