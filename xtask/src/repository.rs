@@ -7,7 +7,8 @@ use std::process::Command;
 
 use anyhow::{Context, Result, bail};
 
-/// The Cargo argument that optimizes the controllers and the simulator, for long simulations and fuzzing.
+/// The Cargo argument that optimizes the controllers and the simulator, for long simulations and
+/// fuzzing.
 pub const OPTIMIZED: &str = "--config=.cargo/optimized.toml";
 
 /// The Cargo argument that optimizes only the simulator.

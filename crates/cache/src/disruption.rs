@@ -51,8 +51,8 @@ impl Cache {
     }
 
     /// Returns whether new leaders of `lws` get the `group-ready` readiness gate for a
-    /// `disruptionPolicy`. They would never become Ready if the set, or its role in another revision
-    /// or slice, serves with unready workers.
+    /// `disruptionPolicy`. They would never become Ready if the set, or its role in another
+    /// revision or slice, serves with unready workers.
     pub fn gates_leaders(&self, lws: &Lws) -> bool {
         let role = lws.meta.label(ds_label::ROLE);
         let mut same_role = self
@@ -208,7 +208,7 @@ impl Cache {
 
     /// If a node was cordoned or uncordoned, enqueues the sets that maintain the
     /// PodDisruptionBudgets of its pods. A set may have to
-    /// [exclude](lws_policies::disruption::stranded) such pods from its budget so that the drain
+    /// exclude such pods from its budget so that the drain
     /// can finish.
     pub(super) fn trigger_for_cordon(&self, delta: &Delta<Node>, triggers: &mut Triggers) {
         let is_cordoned = |node: &Option<Arc<Node>>| node.as_ref().is_some_and(|it| it.is_cordoned);

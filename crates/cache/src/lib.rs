@@ -7,8 +7,8 @@
 //!
 //! Iteration is ordered by name, so plans do not depend on the order of watch events.
 //!
-//! Indexes, triggers and facts that only a watch event shows belong here. Decisions about those facts
-//! do not.
+//! Indexes, triggers and facts that only a watch event shows belong here. Decisions about those
+//! facts do not.
 
 #![deny(missing_docs)]
 

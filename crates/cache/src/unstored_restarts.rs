@@ -1,8 +1,8 @@
 //! Remembers the restarts that groups have failed to store.
 //!
 //! All groups of a set store their restart counts in one annotation. If many groups fail together,
-//! all but one of their writes conflict. The next write therefore includes the restarts of the other
-//! groups, so that the number of writes grows no faster than the number of groups.
+//! all but one of their writes conflict. The next write therefore includes the restarts of the
+//! other groups, so that the number of writes grows no faster than the number of groups.
 
 use std::sync::Arc;
 

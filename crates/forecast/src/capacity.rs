@@ -39,8 +39,8 @@ pub(crate) struct Capacities<'a> {
     reserved: Reserved<'a>,
     /// For each entry of `Set::units`, the free capacity after one of its nodes is drained or lost.
     pub without_node: Vec<CapacityWithoutNodes>,
-    /// For each entry of `Set::units`, whether its groups fit again after they are recreated. That a
-    /// pod runs on a node does not mean that the node accepts its successor.
+    /// For each entry of `Set::units`, whether its groups fit again after they are recreated. That
+    /// a pod runs on a node does not mean that the node accepts its successor.
     pub after_restart: Vec<Capacity>,
 }
 

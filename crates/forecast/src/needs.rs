@@ -59,7 +59,8 @@ pub(crate) struct PodNeeds<'a> {
     pub closed_hosts: BTreeSet<&'a str>,
     /// Whether a recreated pod needs a volume that is tied to the old pod's node.
     pub keeps_local_volume: bool,
-    /// Whether the pods of an additional group need a volume that only the old pod's node can mount.
+    /// Whether the pods of an additional group need a volume that only the old pod's node can
+    /// mount.
     pub shares_local_volume: bool,
 }
 
@@ -184,7 +185,8 @@ impl<'a> PodNeeds<'a> {
         }
     }
 
-    /// Fills in `pool` and `closed_hosts`. Returns why the pool may contain nodes on which the pod cannot run.
+    /// Fills in `pool` and `closed_hosts`. Returns why the pool may contain nodes on which the pod
+    /// cannot run.
     fn find_pool(
         &mut self,
         set: &Set<'_>,

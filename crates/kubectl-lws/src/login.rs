@@ -47,8 +47,8 @@ fn explain(error: kube::Error) -> anyhow::Error {
     }
 }
 
-/// Sends one request with `kubectl`, which renews an expired token of the `oidc` provider and stores
-/// it in the kubeconfig.
+/// Sends one request with `kubectl`, which renews an expired token of the `oidc` provider and
+/// stores it in the kubeconfig.
 ///
 /// kube could renew the token, but would not store the new refresh token. A provider that accepts
 /// each refresh token only once would then lock kubectl out.

@@ -168,8 +168,8 @@ pub fn parse(text: &str) -> Result<Vec<Manifest>> {
     Ok(manifests)
 }
 
-/// Converts an object to a [`Manifest`]. Returns `None` for other kinds. Fails if either the kind or
-/// the `apiVersion` shows that a set is meant, and the other is wrong.
+/// Converts an object to a [`Manifest`]. Returns `None` for other kinds. Fails if either the kind
+/// or the `apiVersion` shows that a set is meant, and the other is wrong.
 fn to_manifest(object: Value) -> Result<Option<Manifest>> {
     let (version, name) = (str_at(&object, "/apiVersion"), str_at(&object, "/kind"));
     let by_name = |kind: &Kind| kind.to_string().eq_ignore_ascii_case(name);

@@ -133,8 +133,8 @@ impl Serialize for Section {
 }
 
 impl Section {
-    /// Makes the forecast for each stored set, from one reading of the cluster. A set gets `None` if
-    /// it has no forecast, or if the cluster cannot be read.
+    /// Makes the forecast for each stored set, from one reading of the cluster. A set gets `None`
+    /// if it has no forecast, or if the cluster cannot be read.
     pub async fn for_stored(
         connection: &Connection,
         cluster: &Cluster,

@@ -83,12 +83,12 @@ impl<'a> GroupView<'a> {
 
 impl<'a> GroupView<'a> {
     /// Returns whether the group is *ready*: the leader and all workers are running and ready, and
-    /// the worker StatefulSet is neither scaled down nor in a rolling update. A terminating group can
-    /// still be ready.
+    /// the worker StatefulSet is neither scaled down nor in a rolling update. A terminating group
+    /// can still be ready.
     ///
     /// This reads the StatefulSet's status instead of the worker pods. That status lags behind the
     /// pods, so take the StatefulSet from
-    /// [`Cache::with_ready_workers`](lws_cache::Cache::with_ready_workers).
+    /// `Cache::with_ready_workers`.
     pub fn is_ready(self) -> bool {
         self.is_ready_with(|sts| sts.status.available)
     }

@@ -1,8 +1,8 @@
 //! The Kubernetes objects as the controllers see them, trimmed to the fields that they read.
 //!
-//! A fact belongs here if one object or one [`Group`] shows it, such as whether a pod has failed. So do
-//! the values that controllers store in objects ([`state`]) and their [`migrations`]. A rule that
-//! compares several sets, or decides a write, does not.
+//! A fact belongs here if one object or one [`Group`] shows it, such as whether a pod has failed.
+//! So do the values that controllers store in objects ([`state`]) and their [`migrations`]. A rule
+//! that compares several sets, or decides a write, does not.
 
 #![deny(missing_docs)]
 

@@ -142,8 +142,8 @@ impl Lws {
         Some(self.status.record.over_quota_time.as_ref()?.0)
     }
 
-    /// Returns whether the set runs a group beyond `spec.replicas`, to replace a group that is being
-    /// evicted.
+    /// Returns whether the set runs a group beyond `spec.replicas`, to replace a group that is
+    /// being evicted.
     pub fn has_surge_eviction(&self) -> bool {
         self.status.record.surge_eviction
     }

@@ -57,8 +57,8 @@ pub(super) fn lws_status(mut status: LeaderWorkerSetStatus) -> LeaderWorkerSetSt
     status
 }
 
-/// Converts the spec of a DisaggregatedSet. lws never writes a spec, so the former field stays in the
-/// stored object until the user removes it.
+/// Converts the spec of a DisaggregatedSet. lws never writes a spec, so the former field stays in
+/// the stored object until the user removes it.
 pub fn ds_spec(mut spec: DisaggregatedSetSpec) -> DisaggregatedSetSpec {
     if let Some(limit) = spec.max_concurrent_slice_updates.take() {
         let strategy = spec.rollout_strategy.get_or_insert_default();

@@ -80,8 +80,8 @@
 //! | Both sets | `status.dryRunFailure` | `status::template_check` | LWS, DS | LWS, DS | Assumes that no dry run has rejected the template yet |
 //! | Both sets | `status.record` | `lws_api::record` | LWS, DS | all, webhook | Derives it from the conditions, as for a set that upstream has run |
 //!
-//! `status.state` and the conditions are only for display. They are read back only to write the next
-//! message, or to avoid repeating an event.
+//! `status.state` and the conditions are only for display. They are read back only to write the
+//! next message, or to avoid repeating an event.
 
 mod annotated;
 pub mod compute_domain;

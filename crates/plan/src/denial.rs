@@ -111,7 +111,8 @@ pub fn is_by_metadata_protection(message: &str) -> bool {
 }
 
 /// Returns whether an admission webhook or a ValidatingAdmissionPolicy has denied a request. Unlike
-/// the API server's own checks, they may treat the manager differently from Kubernetes' controllers.
+/// the API server's own checks, they may treat the manager differently from Kubernetes'
+/// controllers.
 pub(super) fn is_by_policy(message: &str) -> bool {
     message.contains("denied the request") || message.contains("ValidatingAdmissionPolicy")
 }

@@ -3,8 +3,8 @@
 /// An action that recreates a group or stops it for good. The metrics count these actions.
 ///
 /// An action can need several writes. So that it is counted once, only [one
-/// step](super::Step::counted_as) carries it: the deletion of the leader, or the patch that starts a
-/// backoff.
+/// step](super::Step::counted_as) carries it: the deletion of the leader, or the patch that starts
+/// a backoff.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Intervention {
     /// The recreation of a failed group is delayed by `restartBackoff`.

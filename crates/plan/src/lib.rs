@@ -3,8 +3,8 @@
 //! Controllers perform no I/O. They return a [`Plan`], whose [`Step`]s the [`executor`] turns into
 //! API requests. The process can stop after any step, so every prefix of a plan must be safe.
 //!
-//! This crate says how a write is made safe, with preconditions and ownership checks. The controllers
-//! decide which writes to make.
+//! This crate says how a write is made safe, with preconditions and ownership checks. The
+//! controllers decide which writes to make.
 
 #![deny(missing_docs)]
 

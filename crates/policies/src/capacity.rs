@@ -11,8 +11,8 @@
 //! | Does the old revision have priority over the new one? | [`StableRevision`], [`has_unusable_role`] |
 //! | Must a failing revision release its capacity, because nothing serves? | [`FailedRevision`] |
 //!
-//! This module writes nothing. Rollouts, drains and the [capacity
-//! controller](lws_capacity) act on the answers. See `docs/design/capacity.md`.
+//! This module writes nothing. Rollouts, drains and the capacity
+//! controller act on the answers. See `docs/design/capacity.md`.
 //!
 //! lws does not reserve a failed group's nodes for its replacement, because one tenant could then
 //! block the nodes of another. Pod priority solves most of that problem.

@@ -44,8 +44,8 @@ pub fn remove_owner(claim: &VolumeClaim) -> Step {
     Step::new(Reason::ClaimDiffers, intent)
 }
 
-/// Returns the writes that end the wait of a `set` with the [`CLAIMS_FINALIZER`]. `retained` are the
-/// claims whose `whenDeleted` is `Retain`.
+/// Returns the writes that end the wait of a `set` with the [`CLAIMS_FINALIZER`]. `retained` are
+/// the claims whose `whenDeleted` is `Retain`.
 ///
 /// The finalizer is removed once the set owns none of them. Until the set is deleted, the usual
 /// reconcile of its claims removes the owner references.

@@ -9,8 +9,8 @@
 //! | [`faulty_nodes`] | Which nodes new pods avoid after failures | With `capacityPolicy.avoidNodes` |
 //! | [`disruption`] | When a group may be evicted, and which budget protects it | With `disruptionPolicy` |
 //!
-//! A rule that only one controller needs stays in that controller. For example, `failurePolicy` is in
-//! `lws-group`. `ARCHITECTURE.md` lists the places where each policy attaches.
+//! A rule that only one controller needs stays in that controller. For example, `failurePolicy` is
+//! in `lws-group`. `ARCHITECTURE.md` lists the places where each policy attaches.
 
 #![deny(missing_docs)]
 

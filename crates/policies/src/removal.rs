@@ -2,7 +2,8 @@
 //!
 //! After the deletion, the garbage collector deletes the workers, and the leader's StatefulSet or
 //! ReplicaSet creates a new leader. [`Removal`] lists the reasons, and [`Removal::rule`] defines
-//! how each one is carried out. A new reason needs a variant here, and the place that decides on it.
+//! how each one is carried out. A new reason needs a variant here, and the place that decides on
+//! it.
 //!
 //! A leader can also be deleted in these ways, which never count as a restart:
 //!

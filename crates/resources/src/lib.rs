@@ -4,8 +4,8 @@
 //! stay raw JSON, to preserve fields that are newer than `k8s-openapi`. Builders never fail: a
 //! malformed template results in an object that the API server rejects with its own error.
 //!
-//! What an object contains belongs here, and so does its revision: [`templates`] hashes and compares
-//! templates. Whether and when the object is written does not.
+//! What an object contains belongs here, and so does its revision: [`templates`] hashes and
+//! compares templates. Whether and when the object is written does not.
 
 #![deny(missing_docs)]
 

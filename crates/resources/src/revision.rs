@@ -1,7 +1,7 @@
 //! The ControllerRevisions of a LeaderWorkerSet.
 //!
-//! The data and its hash use the format of the upstream Go controller (kubernetes-sigs/lws), so that
-//! either controller can take over from the other.
+//! The data and its hash use the format of the upstream Go controller (kubernetes-sigs/lws), so
+//! that either controller can take over from the other.
 
 use k8s_openapi::api::apps::v1::ControllerRevision;
 use k8s_openapi::apimachinery::pkg::runtime::RawExtension;

@@ -14,8 +14,8 @@ use super::{
     set_spec_field, string_map, to_json,
 };
 
-/// The annotations of a set that belong to its revision. A group can have an older revision than the
-/// set, so its StatefulSet does not get their current values.
+/// The annotations of a set that belong to its revision. A group can have an older revision than
+/// the set, so its StatefulSet does not get their current values.
 const OF_REVISION: [&str; 3] = [
     annotation::AUTO_COMPUTE_DOMAIN,
     annotation::EXCLUSIVE_TOPOLOGY,

@@ -48,7 +48,7 @@ pub const ROLLOUT_PAUSED: &str = "RolloutPaused";
 pub const FAILED_CREATE: &str = "FailedCreate";
 /// Pods are on nodes that are not ready.
 pub const NODE_LOST: &str = "NodeLost";
-/// A pod is [stuck terminating](lws_cache::Cache::stuck_at), and the cause is not a lost node.
+/// A pod is stuck terminating, and the cause is not a lost node.
 pub const PODS_STUCK: &str = "PodsStuck";
 /// The reason of [`PODS_STUCK`] if the stuck pod's replacement needs the same name, and so cannot
 /// be created. This happens only with `groupIdentity: Ordinal`.

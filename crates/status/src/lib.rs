@@ -2,7 +2,8 @@
 //! the conditions, the one-word state, the progress deadline, the revision history and the dry run
 //! of a new template.
 //!
-//! Counting groups depends on the kind of set and on its identity, so each controller does that itself.
+//! Counting groups depends on the kind of set and on its identity, so each controller does that
+//! itself.
 
 #![deny(missing_docs)]
 

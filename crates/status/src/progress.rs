@@ -35,7 +35,7 @@ pub struct ObservedRollout {
     pub available: u32,
     /// Whether the rollout has completed.
     pub is_complete: bool,
-    /// The time at which an old revision [failed](lws_policies::capacity::FailedRevision),
+    /// The time at which an old revision failed,
     /// unless the new one is failing too. It counts as progress.
     pub old_failed_at: Option<Timestamp>,
 }

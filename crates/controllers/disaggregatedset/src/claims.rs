@@ -86,8 +86,8 @@ impl DsClaims {
         !self.has_claims
     }
 
-    /// Returns the claims to delete with an old `child` when its rollout ends. There are none unless
-    /// both rules are `Delete`, in the child and in the spec.
+    /// Returns the claims to delete with an old `child` when its rollout ends. There are none
+    /// unless both rules are `Delete`, in the child and in the spec.
     // Test: `finished_rollout_deletes_only_claims_that_every_rule_gives_up`.
     pub(super) fn after_rollout(&self, ds: &Ds, child: &DsChild) -> Vec<&VolumeClaim> {
         let deletes = |policy: RetentionPolicy| policy.when_deleted && policy.when_scaled;
@@ -153,8 +153,8 @@ impl DsClaims {
         self.owners.contains(child.name())
     }
 
-    /// Returns the deletions of obsolete claims, and the changes that make the other retained claims
-    /// match the policy of their role.
+    /// Returns the deletions of obsolete claims, and the changes that make the other retained
+    /// claims match the policy of their role.
     pub(super) fn writes(
         &self,
         ds: &Ds,

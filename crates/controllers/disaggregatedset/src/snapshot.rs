@@ -90,8 +90,9 @@ impl DsSnapshot {
 
     /// Returns the *baseline* of each slice that has one: the old revision that a canary keeps.
     ///
-    /// The baseline is the revision that upstream has marked, or else the oldest one with replicas. If
-    /// that is the target revision, the user has rolled back, and the slice has an ordinary rollout.
+    /// The baseline is the revision that upstream has marked, or else the oldest one with replicas.
+    /// If that is the target revision, the user has rolled back, and the slice has an ordinary
+    /// rollout.
     pub(super) fn canary_baselines(&self) -> BTreeMap<u32, &str> {
         if self.ds.spec.active_canary().is_none() {
             return BTreeMap::new();
@@ -133,8 +134,8 @@ impl DsSnapshot {
             && children.iter().any(|child| self.may_serve(child, timers))
     }
 
-    /// Checks whether `child` has replicas, and each role of its slice and revision has a group that
-    /// is ready or has only just become unready.
+    /// Checks whether `child` has replicas, and each role of its slice and revision has a group
+    /// that is ready or has only just become unready.
     pub(super) fn may_serve(&self, child: &DsChild, timers: &Timers) -> bool {
         let has_group = |role: &DsChild| {
             let mut groups = self.observation(role).into_iter().flat_map(|it| &it.groups);

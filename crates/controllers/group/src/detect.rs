@@ -250,9 +250,9 @@ fn select<'a>(
         failures.retain(
             |failed| match (failed.kind.class(), failed.time(), disrupted_at) {
                 (FailureClass::Crash, Some(crashed), Some(disrupted)) => crashed < disrupted,
-                // If the time of the crash or of the eviction is unknown, assume that the crash came
-                // later and ignore it. An eviction must not use up `maxGroupRestarts` or trigger a
-                // `FailGroup` rule.
+                // If the time of the crash or of the eviction is unknown, assume that the crash
+                // came later and ignore it. An eviction must not use up `maxGroupRestarts` or
+                // trigger a `FailGroup` rule.
                 // Test: `crash_is_the_consequence_of_an_eviction_if_either_has_no_time`.
                 (FailureClass::Crash, _, _) => false,
                 _ => true,

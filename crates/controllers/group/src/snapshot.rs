@@ -86,8 +86,8 @@ pub struct GroupSnapshot {
     /// An unready pod of each group of the [unusable roles](unusable_roles), computed like
     /// `cannot_serve`.
     pub unready_in_unusable_roles: Vec<Arc<Pod>>,
-    /// The time until which the LeaderWorkerSet controller may be deleting the group's pods, because
-    /// it is an extra group that must release its nodes.
+    /// The time until which the LeaderWorkerSet controller may be deleting the group's pods,
+    /// because it is an extra group that must release its nodes.
     pub released_until: Option<Timestamp>,
     /// The state of the set's other groups, which can delay this group's recreation after a missed
     /// startup or unready deadline.

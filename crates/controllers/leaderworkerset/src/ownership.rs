@@ -74,8 +74,8 @@ impl Corrections {
 }
 
 /// If another program's finalizer holds a deleted role, or a deleted set with
-/// `podTerminationPolicy: Parallel`, deletes the leader StatefulSet or Deployment. Otherwise the old
-/// groups would keep running beside their replacements.
+/// `podTerminationPolicy: Parallel`, deletes the leader StatefulSet or Deployment. Otherwise the
+/// old groups would keep running beside their replacements.
 ///
 /// The garbage collector would make the same deletion, so leaders still stop before their workers.
 // Tests: `deleted_child_stops_its_groups_while_only_another_program_keeps_it`,

@@ -99,8 +99,8 @@ fn use_own_workload(
         None if level == Level::Set
             || templates.iter().any(|it| !it.settings.topology.is_empty()) =>
         {
-            // Wait for the stored Workload. The set's PodGroup needs its UID, and the API server may
-            // drop its topology constraints.
+            // Wait for the stored Workload. The set's PodGroup needs its UID, and the API server
+            // may drop its topology constraints.
             out.status.is_unfinished = true;
             return Ok(None);
         }

@@ -86,8 +86,8 @@ impl VolcanoAnnotations {
         self.get(VOLCANO_QUEUE_NAME)
     }
 
-    /// Returns the network topology, or `None` without a tier. Volcano 1.13 would assume tier 1, in which
-    /// a group may not fit.
+    /// Returns the network topology, or `None` without a tier. Volcano 1.13 would assume tier 1, in
+    /// which a group may not fit.
     pub fn network_topology(&self) -> Result<Option<NetworkTopology>, TopologyError<'_>> {
         let mode = self.get(VOLCANO_TOPOLOGY_MODE).map(|(source, value)| {
             let mut known = TOPOLOGY_MODES.into_iter();

@@ -13,8 +13,8 @@ use crate::error::{SchedulingError, SchedulingReason};
 use crate::interface::{GangReadiness, GroupGangPlan, GroupInput, LwsGangPlan, LwsInput};
 use crate::snapshot::GangSnapshot;
 
-/// Deletes the unused PodGroups that the LeaderWorkerSet owns, and collects the errors of individual
-/// groups.
+/// Deletes the unused PodGroups that the LeaderWorkerSet owns, and collects the errors of
+/// individual groups.
 pub(crate) fn plan_lws(
     input: &LwsInput<'_>,
     scheduling: &Scheduling,

@@ -9,8 +9,8 @@ use serde_json::Value;
 use super::resources::{DesiredVolcanoGroup, missing_fields};
 use crate::error::{SchedulingError, SchedulingReason};
 
-/// Checks that an existing PodGroup is not terminating, and is controlled by `leader`, or by `lws` if
-/// that has `spec.scheduling`.
+/// Checks that an existing PodGroup is not terminating, and is controlled by `leader`, or by `lws`
+/// if that has `spec.scheduling`.
 pub(super) fn check_existing(
     stored: &VolcanoGroup,
     lws: &Lws,

@@ -239,8 +239,8 @@ fn facts(set: &Value) -> SetFacts {
     }
 }
 
-/// Returns whether upstream v1 would compute a revision hash for `ds` that none of its children has.
-/// Upstream would then start a rollout.
+/// Returns whether upstream v1 would compute a revision hash for `ds` that none of its children
+/// has. Upstream would then start a rollout.
 fn is_renamed(ds: &Ds, children: &[Meta]) -> bool {
     // Without the `revision-hash-version` annotation, the set still runs a revision from an early
     // upstream version. Upstream keeps the hash of that revision, so it starts no rollout.
@@ -251,7 +251,8 @@ fn is_renamed(ds: &Ds, children: &[Meta]) -> bool {
     upstream_hash(ds).is_none_or(|name| !revisions.is_empty() && !revisions.contains(name.as_str()))
 }
 
-/// Returns whether the rollout to the templates of `ds` has yet to start, as in a pause or a canary.
+/// Returns whether the rollout to the templates of `ds` has yet to start, as in a pause or a
+/// canary.
 fn awaits_rollout(ds: &Ds, children: &[Meta]) -> bool {
     let (target, revisions) = (&ds.status.target_revision, revisions(ds, children));
     !target.is_empty() && !revisions.is_empty() && !revisions.contains(target.as_str())

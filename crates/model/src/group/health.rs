@@ -33,8 +33,9 @@ impl Health {
     /// Returns the health of the group of `leader` from the `pods` with its labels, the leader
     /// included.
     ///
-    /// Evictions, budgets and metrics all judge a group this way, because a PodDisruptionBudget also
-    /// goes by labels. It needs no StatefulSet, so a group stays protected while its own is orphaned.
+    /// Evictions, budgets and metrics all judge a group this way, because a PodDisruptionBudget
+    /// also goes by labels. It needs no StatefulSet, so a group stays protected while its own is
+    /// orphaned.
     pub fn of_pods<'a>(
         leader: &Pod,
         pods: impl Iterator<Item = &'a Pod>,

@@ -67,8 +67,8 @@ impl Subgroups {
     }
 
     /// Returns the first and the last worker index in a subgroup, as the inverse of
-    /// [`Self::index_of`]. The leader, with index 0, counts as part of subgroup 0. Returns `None` if
-    /// `size` is 0 or a number overflows.
+    /// [`Self::index_of`]. The leader, with index 0, counts as part of subgroup 0. Returns `None`
+    /// if `size` is 0 or a number overflows.
     pub fn members(self, subgroup: i64) -> Option<(i64, i64)> {
         let start = self
             .size

@@ -8,7 +8,7 @@ use super::ignored_containers::IgnoredContainers;
 use super::{GroupView, Health, availability};
 use crate::{Lws, Pod};
 
-/// The existing pods of one group, and their health. [`Cache::group`](lws_cache::Cache::group)
+/// The existing pods of one group, and their health. `Cache::group`
 /// builds it.
 ///
 /// That visits every pod of the group. Code that reads all groups of a set in every reconcile uses

@@ -55,7 +55,8 @@ impl Group {
     pub fn placement(&self, lws: &Lws) -> Placement {
         let view = GroupView::of_leader(&self.leader);
         let lacks_pods = self.lacks_pods();
-        // Since Kubernetes 1.35, the scheduler also nominates a node while it prepares to bind a pod.
+        // Since Kubernetes 1.35, the scheduler also nominates a node while it prepares to bind a
+        // pod.
         let is_preempting = |pod: &Pod| !pod.nominated_node.is_empty() && pod.scheduling_failed;
         if !view.is_active() || self.leader.is_exhausted() {
             Placement::Ended

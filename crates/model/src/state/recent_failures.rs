@@ -17,8 +17,8 @@ pub fn merge(known: &[RecentFailure], new: &[RecentFailure]) -> Vec<RecentFailur
     {
         all.remove(oldest);
     }
-    // Always keep the latest failure for each deadline, even if crashes fill the list. lws needs its
-    // time to limit how often it recreates groups for that deadline.
+    // Always keep the latest failure for each deadline, even if crashes fill the list. lws needs
+    // its time to limit how often it recreates groups for that deadline.
     let pacing: Vec<usize> = all
         .iter()
         .filter(|it| FailureClass::of(it).is_deadline())

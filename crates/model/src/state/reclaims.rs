@@ -35,8 +35,8 @@ const AVOIDANCE_PERIOD: Duration = Duration::from_secs(600);
 /// Returns `schedulingDeadlineSeconds`, after which lws may delete a partially scheduled group to
 /// free its capacity. Returns `None` if the set is terminating or its spec cannot be decoded.
 ///
-/// A set without a `capacityPolicy` has the default deadline if it [reclaims capacity during its
-/// rollouts](lws_cache::Cache::reclaims_capacity), or if another role can make it do so.
+/// A set without a `capacityPolicy` has the default deadline if it reclaims capacity during its
+/// rollouts, or if another role can make it do so.
 pub fn deadline(lws: &Lws) -> Option<Duration> {
     if lws.meta.is_terminating() || lws.unsupported.is_undecodable() {
         return None;

@@ -152,8 +152,8 @@ pub fn reclaimable(lws: &Lws, cache: &Cache) -> Vec<(Group, Arc<str>)> {
         let key = holder.members.leader.meta.label(label::REVISION);
         let own = RevisionOf::new(lws, key, cache);
         // If this group's template was applied after the waiting revision began to fail, the
-        // template may be the fix. The group then keeps its capacity until a role of its own revision
-        // fails or the rollout stalls.
+        // template may be the fix. The group then keeps its capacity until a role of its own
+        // revision fails or the rollout stalls.
         let may_still_start =
             !is_stalled && !lws.is_failing(key) && !needs_failing_role(lws, cache);
         let comes_first = |other: &&WaitingRevision<'_>| {

@@ -221,8 +221,8 @@ impl SurgeEvictions {
     }
 
     /// Returns a new time for the eviction-request annotation of `leader`, if the annotation needs
-    /// renewal. The time is backdated, so that the annotation expires one wait after the last retry.
-    /// If it expired while the client still retries, lws would remove the surge group.
+    /// renewal. The time is backdated, so that the annotation expires one wait after the last
+    /// retry. If it expired while the client still retries, lws would remove the surge group.
     // Test: `eviction_of_a_worker_marks_the_leader_and_waits_unless_it_is_urgent_or_a_dry_run`.
     pub(crate) fn renewal(&self, leader: &Pod, now: Timestamp) -> Option<Timestamp> {
         let renewed = now.checked_sub(self.wait).ok()?;

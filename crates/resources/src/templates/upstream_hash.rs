@@ -58,8 +58,8 @@ fn spec(role: &Role) -> Value {
     spec
 }
 
-/// Removes `placementPolicy.subGroup` unless it is exclusive, and `placementPolicy` unless either of
-/// its levels is.
+/// Removes `placementPolicy.subGroup` unless it is exclusive, and `placementPolicy` unless either
+/// of its levels is.
 fn drop_inactive_placement(spec: &mut Value) {
     let Some(policy) = spec.get_mut("placementPolicy") else {
         return;

@@ -148,8 +148,8 @@ impl<'a> Deletion<'a> {
     }
 
     /// Returns whether the user has replaced the group's image before it served, or has returned to
-    /// an earlier one. The first image counts only in a DisaggregatedSet, where upstream too retires a
-    /// revision that has no ready group.
+    /// an earlier one. The first image counts only in a DisaggregatedSet, where upstream too
+    /// retires a revision that has no ready group.
     fn was_given_up(&self) -> bool {
         let image = self.leader.pointer(IMAGE);
         let first_served = |image| {

@@ -5,7 +5,8 @@ use lws_forecast::Cluster;
 use super::prelude::*;
 
 /// Builds the cluster from the objects that `list` returns. Adds the two things that the simulator
-/// only implies: each pod has a readiness probe, and a node has a GPU for each pod that it can hold.
+/// only implies: each pod has a readiness probe, and a node has a GPU for each pod that it can
+/// hold.
 pub fn cluster(list: impl Fn(Kind) -> Vec<Value>) -> Cluster {
     let (mut nodes, mut pods) = (list(Kind::Node), list(Kind::Pod));
     for node in &mut nodes {

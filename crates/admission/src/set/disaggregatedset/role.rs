@@ -78,7 +78,8 @@ impl<'a> RoleView<'a> {
         new == old
     }
 
-    /// Returns whether the role has the same `scaling` and sub-roles as `old`, whatever their replicas.
+    /// Returns whether the role has the same `scaling` and sub-roles as `old`, whatever their
+    /// replicas.
     pub fn has_scaling_of(&self, old: &Self) -> bool {
         let [new, old] = [self.role, old.role].map(|role| {
             let sub_roles = role.sub_roles().iter().map(|it| {

@@ -30,15 +30,16 @@ pub(super) fn check(new: &LwsView<'_>, old: Option<&LwsView<'_>>, errors: &mut E
     };
     let [current, previous] =
         [new, old].map(|lws| immutable_fields(claims(lws).map(|(_, claim)| claim.to_value())));
-    // Allow any change if the stored templates lack required fields, because they must be corrected.
+    // Allow any change if the stored templates lack required fields, because they must be
+    // corrected.
     if current != previous && missing_fields(old).is_empty() {
         errors.forbidden(TEMPLATES_PATH, IMMUTABLE);
     }
 }
 
 /// Removes the error about changed claim templates if the update of `lws` gives them the immutable
-/// fields of its leader StatefulSet. That repairs a set that was edited under upstream v1.0.0, which
-/// had no such check.
+/// fields of its leader StatefulSet. That repairs a set that was edited under upstream v1.0.0,
+/// which had no such check.
 pub fn allow_stored_claim_templates(
     lws: &Value,
     leader_sts: impl FnOnce() -> Option<Arc<StatefulSet>>,

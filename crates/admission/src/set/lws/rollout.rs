@@ -112,8 +112,8 @@ pub(crate) fn check_limit(
     None
 }
 
-/// Returns whether a set with `replicas` groups has both limits written as 0. A percentage that only
-/// rounds down to 0 is valid, because the controller then allows one unavailable group.
+/// Returns whether a set with `replicas` groups has both limits written as 0. A percentage that
+/// only rounds down to 0 is valid, because the controller then allows one unavailable group.
 pub(crate) fn blocks_rollout(
     unavailable: &IntOrString,
     surge: &IntOrString,

@@ -28,8 +28,8 @@ impl LwsView<'_> {
         self.spec.group_identity() == GroupIdentity::Hash
     }
 
-    /// Returns whether a DisaggregatedSet controls this set. A rule that a stored role may break must
-    /// skip such a set, or the role could not get a new revision or slice.
+    /// Returns whether a DisaggregatedSet controls this set. A rule that a stored role may break
+    /// must skip such a set, or the role could not get a new revision or slice.
     pub fn is_role(&self) -> bool {
         let mut controllers = self.metadata.controllers();
         controllers.any(|owner| owner.kind == Kind::DisaggregatedSet.name())

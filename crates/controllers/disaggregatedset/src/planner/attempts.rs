@@ -112,9 +112,9 @@ const ATTEMPTS: &[Attempt] = &[
         relaxes: &[Relax::Outage],
         propose: step::retire_to_floors,
     },
-    // If the capacity does not suffice for a group above `maxSurge` and no pod is terminating, exceed
-    // `maxUnavailable` by one group to free capacity. While the slice serves, repeating this step
-    // never exceeds it by more.
+    // If the capacity does not suffice for a group above `maxSurge` and no pod is terminating,
+    // exceed `maxUnavailable` by one group to free capacity. While the slice serves, repeating this
+    // step never exceeds it by more.
     // Test: `unschedulable_group_above_max_surge_causes_a_fallback_step`.
     Attempt {
         kind: StepKind::Fallback,

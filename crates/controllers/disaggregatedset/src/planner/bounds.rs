@@ -40,8 +40,8 @@ pub(super) struct Bounds {
     pub retiring: Option<usize>,
     /// Whether the user has rolled back from the revision that this step scales down.
     pub was_rolled_back: bool,
-    /// Whether the revision that this step scales down is not expected to serve, and its capacity is
-    /// needed.
+    /// Whether the revision that this step scales down is not expected to serve, and its capacity
+    /// is needed.
     will_not_serve: bool,
     pub rows: Vec<RoleBounds>,
     /// Whether the step may remove all old groups of one role, which stops the old revision from

@@ -33,7 +33,8 @@ pub struct SliceRollout {
     /// The index of an old revision that must free capacity for the new revision. One of its roles
     /// is down and has no Ready leader.
     pub reclaimable: Option<usize>,
-    /// Whether the revision at `reclaimable` is not expected to serve, so that no limit protects its groups.
+    /// Whether the revision at `reclaimable` is not expected to serve, so that no limit protects
+    /// its groups.
     pub is_reclaimable_abandoned: bool,
     /// Whether a new group is scheduled but not yet available, for example because it is loading
     /// its model.

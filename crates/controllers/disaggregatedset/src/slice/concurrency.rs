@@ -1,9 +1,9 @@
 //! Decides which slices may continue their rollout, and which must wait.
 //!
-//! At most `maxConcurrentSlices` slices are updating at a time, in the order of their indexes. A slice
-//! is updating from its first rollout step until only the new revision is left and serves. Without
-//! that field, only the last serving slice waits, and only if its update could stop it. A pause or a
-//! missed deadline also stops slices that are already updating.
+//! At most `maxConcurrentSlices` slices are updating at a time, in the order of their indexes. A
+//! slice is updating from its first rollout step until only the new revision is left and serves.
+//! Without that field, only the last serving slice waits, and only if its update could stop it. A
+//! pause or a missed deadline also stops slices that are already updating.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -234,8 +234,9 @@ impl SliceProgress {
 
     /// Checks whether the slice counts against `maxConcurrentSlices`.
     ///
-    /// An updated slice counts again if it stops serving. Otherwise a revision that crashes some time
-    /// after starting would take down every slice. An added slice does not count while it starts.
+    /// An updated slice counts again if it stops serving. Otherwise a revision that crashes some
+    /// time after starting would take down every slice. An added slice does not count while it
+    /// starts.
     // Test: `slices_wait_while_the_maximum_number_is_updating`.
     fn is_updating(&self) -> bool {
         match self.old_revisions {

@@ -8,8 +8,8 @@ use super::running::has_unit;
 use super::state::{ChildSummary, Slice};
 use crate::targets::RoleTarget;
 
-/// Keeps only those changes of replicas whose direction is `Immediate`. A role without such a change
-/// is removed from [`Slice::roles`], so that its children stay as they are.
+/// Keeps only those changes of replicas whose direction is `Immediate`. A role without such a
+/// change is removed from [`Slice::roles`], so that its children stay as they are.
 pub fn defer_scaling(slice: &mut Slice) {
     let scales_up = slice.scale_up_policy == ScaleUpPolicy::Immediate;
     let scales_down = slice.policy == ScaleDownPolicy::Immediate;

@@ -110,8 +110,9 @@ fn assess<'a>(
     RolloutStage::Planned(rollout, decision)
 }
 
-/// Checks whether the deferred scale-down that follows the rollout would remove ready groups and keep
-/// unready ones. For example, 4 of 6 Ordinal groups are desired, and groups 0 and 1 are unready.
+/// Checks whether the deferred scale-down that follows the rollout would remove ready groups and
+/// keep unready ones. For example, 4 of 6 Ordinal groups are desired, and groups 0 and 1 are
+/// unready.
 // Test: `rollout_completes_only_once_the_groups_that_remain_are_ready`.
 fn would_keep_unready_groups(revisions: &Revisions<'_>, units: &[RolloutUnit<'_>]) -> bool {
     revisions.target.values().any(|child| {

@@ -101,8 +101,8 @@ pub fn sync(state: &SubRoleState, request: &SyncRequest) -> Result<SyncResult, S
     if !is_requested && !has_sub_role_state {
         return Ok(SyncResult::NoSubRoles);
     }
-    // If someone else has scaled the child, restore its replicas, because the recorded counts do not
-    // say to which sub-role the difference belongs.
+    // If someone else has scaled the child, restore its replicas, because the recorded counts do
+    // not say to which sub-role the difference belongs.
     // Test: `child_that_someone_else_scaled_returns_to_its_recorded_counts`.
     if let Some(replicas) = state.current_counts.as_ref().map(SubRoleCounts::sum)
         && replicas != state.replicas

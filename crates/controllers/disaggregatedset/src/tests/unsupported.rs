@@ -1,5 +1,5 @@
-//! How the controller handles unsupported fields in a stored spec. `future` and `Future` stand for a
-//! field and an enum value that a later version of the API adds.
+//! How the controller handles unsupported fields in a stored spec. `future` and `Future` stand for
+//! a field and an enum value that a later version of the API adds.
 
 use jiff::Timestamp;
 use lws_api::disaggregatedset::DisaggregatedSetSpec;

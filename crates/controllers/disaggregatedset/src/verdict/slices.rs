@@ -111,7 +111,8 @@ pub(super) fn decide<'a>(
     let mut slices = Vec::new();
     for (position, (&index, mut slice)) in zip(&indexes, observed).enumerate() {
         slice.stop = concurrency.stops.get(&position).copied();
-        // Stop a slice even if its baseline has no groups left, because a rollback needs the baseline.
+        // Stop a slice even if its baseline has no groups left, because a rollback needs the
+        // baseline.
         let has_baseline = baselines.contains_key(&index);
         if has_baseline {
             slice.stop = Some(SliceStop::Paused);
@@ -405,8 +406,8 @@ fn summarize(snapshot: &DsSnapshot, child: &DsChild, timers: &Timers) -> ChildSu
     }
 }
 
-/// Checks whether `maxUnavailable: 0` protects an unready group of `old` that is loading. It does if
-/// the revision has served, unless the role is failing and has another group that is ready.
+/// Checks whether `maxUnavailable: 0` protects an unready group of `old` that is loading. It does
+/// if the revision has served, unless the role is failing and has another group that is ready.
 fn protects_load(snapshot: &DsSnapshot, old: &DsChild) -> bool {
     snapshot.observation(old).is_some_and(|own| {
         own.groups.iter().any(|it| it.is_loading && !it.is_ready)
@@ -497,7 +498,8 @@ fn completes_target(snapshot: &DsSnapshot, old: &DsChild) -> bool {
 }
 
 /// Returns the new LeaderWorkerSet of the role of `old`, if `old` is failing while no copy of the
-/// model serves. Returns `None` while a group of `old` is loading, or the new revision is failing too.
+/// model serves. Returns `None` while a group of `old` is loading, or the new revision is failing
+/// too.
 fn awaited_fix<'a>(
     snapshot: &'a DsSnapshot,
     old: &DsChild,

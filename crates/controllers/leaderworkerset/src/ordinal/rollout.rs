@@ -432,8 +432,8 @@ impl Rollout<'_> {
             && has_down_group
     }
 
-    /// Returns whether the old groups cannot serve, and `maxUnavailable` is 0. During a scale-up, the
-    /// floor does not show the latter, because it counts from the old size.
+    /// Returns whether the old groups cannot serve, and `maxUnavailable` is 0. During a scale-up,
+    /// the floor does not show the latter, because it counts from the old size.
     // Test: `scaling_beside_a_mistyped_tag`.
     fn must_replace_in_place(self, current: StsState) -> bool {
         let has_no_slack =

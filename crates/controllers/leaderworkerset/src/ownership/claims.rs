@@ -3,9 +3,9 @@
 //!
 //! With `whenDeleted: Delete`, the LWS owns the claims, and the garbage collector deletes them.
 //!
-//! With `whenScaled: Delete`, the claims of the running groups, surge groups included, are annotated
-//! with the LWS's UID. Only annotated claims are deleted once their group is gone. Other claims may
-//! have been retained by an earlier policy or LWS.
+//! With `whenScaled: Delete`, the claims of the running groups, surge groups included, are
+//! annotated with the LWS's UID. Only annotated claims are deleted once their group is gone. Other
+//! claims may have been retained by an earlier policy or LWS.
 //!
 //! A DisaggregatedSet scales down and deletes its LWSs in every rollout. So their claims follow the
 //! scaling and deletion of the DisaggregatedSet instead, which also becomes the owner.
@@ -184,8 +184,8 @@ fn update(lws: &Lws, retention: &Retention, claim: &VolumeClaim, should_annotate
     // In a merge patch, null removes the annotation.
     let annotation = if should_annotate { Some(value) } else { None };
     let mut annotations = BTreeMap::from([(key, annotation)]);
-    // A user removes the annotation to keep a claim. So do not annotate a claim again that lacks it,
-    // but already has the labels of an earlier update.
+    // A user removes the annotation to keep a claim. So do not annotate a claim again that lacks
+    // it, but already has the labels of an earlier update.
     // Test: `kept_claim_outlasts_an_adoption`.
     let is_kept = claim.meta.labels.get(ds_label::NAME).is_some()
         && claim

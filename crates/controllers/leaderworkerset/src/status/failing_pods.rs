@@ -86,7 +86,8 @@ fn failing_revision<'a>(
         if snapshot.surge_evictions.is_beside_failed_rollout {
             remedy.push_str(", or end the evictions so that it is tried again");
         } else if summary.unschedulable.is_some() || lws.exceeds_quota() {
-            // A failing revision gets no capacity from an old one, but a restart makes a new revision.
+            // A failing revision gets no capacity from an old one, but a restart makes a new
+            // revision.
             // Test: `neither_revision_can_start`.
             remedy.push_str(", or try it again with `kubectl lws rollout restart`");
         }

@@ -108,7 +108,8 @@ impl SurgeEvictions {
         }
     }
 
-    /// Returns `Starting` if an extra group may lose its scheduling gate, or else what it waits for.
+    /// Returns `Starting` if an extra group may lose its scheduling gate, or else what it waits
+    /// for.
     fn start(
         &self,
         entry: &mut Replacement,

@@ -3,7 +3,8 @@
 //! Each cell plays one event. The forecast is made from the objects as they were before it.
 //!
 //! The suite `fleets` checks `--node`. Quotas, upstream and pods without a readiness probe are left
-//! to the end-to-end tests in `plugin_forecast.rs`. No test compares the predictions for upstream with a running upstream.
+//! to the end-to-end tests in `plugin_forecast.rs`. No test compares the predictions for upstream
+//! with a running upstream.
 
 use jiff::SignedDuration;
 use lws_admission::set::mutate;
