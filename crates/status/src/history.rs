@@ -32,17 +32,19 @@ pub fn promote(revisions: &[Arc<Revision>], current: &Revision, owner: &Meta) ->
     Some(Step::new(Reason::RevisionDiffers, intent).on_error(OnError::Continue))
 }
 
-/// Returns the unused revisions that `owner` controls, except for the `limit` newest, oldest first.
+/// Returns the unused revisions that `owner` controls, except for `limit` of them, oldest first.
+/// The revisions that an undo can return to are kept first, and then the newest.
 pub fn obsolete<'a>(
     revisions: &'a [Arc<Revision>],
     owner: &Uid,
     limit: Option<i32>,
+    has_finished: impl Fn(&Revision) -> bool,
     in_use: impl Fn(&Revision) -> bool,
 ) -> Vec<&'a Revision> {
     let mut unused: Vec<_> = controlled_by(revisions, owner)
         .filter(|revision| !in_use(revision))
         .collect();
-    unused.sort_by_key(|revision| Reverse(revision.number));
+    unused.sort_by_key(|revision| Reverse((has_finished(revision), revision.number)));
     let kept = usize::try_from(limit.unwrap_or(0)).unwrap_or(0);
     unused.into_iter().skip(kept).rev().collect()
 }

@@ -250,8 +250,10 @@ fn desired_status(
         lws.status.record.unscheduled_time.as_ref(),
         timers.now,
     );
-    // The child of a DisaggregatedSet has no rollout of its own.
-    let is_finished = summary.is_update_done && lws.meta.ds_key().is_none();
+    // The child of a DisaggregatedSet has no rollout of its own. At 0 replicas, even the rollout of
+    // a broken revision is done, and an undo must not return to that revision.
+    // Test: `revision_is_not_finished_without_a_ready_group`.
+    let is_finished = summary.is_update_done && summary.ready > 0 && lws.meta.ds_key().is_none();
     update.status.record.finished_revisions = last_two(
         is_finished.then_some(&status_input.revision_key),
         &lws.status.record.finished_revisions,
@@ -383,9 +385,14 @@ fn obsolete_revisions<'a>(
         .collect();
     in_use.insert(&status_input.revision_key);
     let limit = lws.spec.revision_history_limit;
-    history::obsolete(&snapshot.revisions, &lws.meta.uid, limit, |revision| {
-        in_use.contains(revision.key())
-    })
+    let finished = &lws.status.record.finished_revisions;
+    history::obsolete(
+        &snapshot.revisions,
+        &lws.meta.uid,
+        limit,
+        |revision| finished.iter().any(|it| it == revision.key()),
+        |revision| in_use.contains(revision.key()),
+    )
 }
 
 /// Drops the restart counts of old revisions.

@@ -147,11 +147,14 @@ impl DsHealth {
                 .any(|it| it.lws.has_surge_eviction()),
         };
         let stored = &snapshot.ds.status.record;
-        let is_finished = observed.is_available && !observed.is_updating;
-        let finished = is_finished.then_some(snapshot.target.revision.as_str());
+        // At 0 replicas, even the rollout of a broken revision is done, and an undo must not return
+        // to that revision.
+        let (target, serving) = (snapshot.target.revision.as_str(), snapshot.serving_target());
+        let is_finished = observed.is_available && !observed.is_updating && serving == Some(target);
+        let finished = is_finished.then_some(target);
         StatusRecord {
             finished_revisions: last_two(finished, &stored.finished_revisions),
-            served_revisions: last_two(snapshot.serving_target(), &stored.served_revisions),
+            served_revisions: last_two(serving, &stored.served_revisions),
             ..observed.record(stored, timers.now)
         }
     }

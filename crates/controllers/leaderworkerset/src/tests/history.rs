@@ -23,14 +23,17 @@ fn with_size(size: i64) -> Lws {
 
 #[test]
 fn oldest_unused_revisions_are_pruned() {
-    for (limit, in_use, expected) in [
-        (None, None, "demo-c-1 demo-a-2 demo-b-3"),
-        (Some(1), None, "demo-c-1 demo-a-2"),
-        (Some(1), Some("c"), "demo-a-2"),
-        (Some(3), None, ""),
+    for (limit, in_use, finished, expected) in [
+        (None, None, "a", "demo-c-1 demo-b-3 demo-a-2"),
+        (Some(1), None, "", "demo-c-1 demo-a-2"),
+        (Some(1), None, "a", "demo-c-1 demo-b-3"),
+        (Some(1), Some("c"), "", "demo-a-2"),
+        (Some(3), None, "", ""),
     ] {
         let lws = demo_with(json!({"spec": {"revisionHistoryLimit": limit}}));
         let mut snapshot = converged(two_ready_groups(lws));
+        let record = &mut Arc::make_mut(&mut snapshot.lws).status.record;
+        record.finished_revisions.push(finished.to_owned());
         for (key, number) in [("a", 2), ("b", 3), ("c", 1)] {
             snapshot
                 .revisions
@@ -47,6 +50,17 @@ fn oldest_unused_revisions_are_pruned() {
             .map(|step| &*step.intent.target().key.name)
             .collect();
         assert_eq!(deleted.join(" "), expected);
+    }
+}
+
+#[test]
+fn revision_is_not_finished_without_a_ready_group() {
+    for (groups, replicas) in [("", 0), ("N", 1)] {
+        let lws = demo_with(json!({"spec": {"replicas": replicas}}));
+        let expected = (replicas > 0).then(|| [key_of(&lws)]);
+        let snapshot = running(lws, Replicas(replicas).partition(0), groups);
+        let status = reconcile(&snapshot).status();
+        assert_eq!(status["record"]["finishedRevisions"], json!(expected));
     }
 }
 
