@@ -115,10 +115,11 @@ pub fn check() -> Result<()> {
     bail!("{}", errors.join("\n"))
 }
 
-/// Concatenates the sources in `crates`, without inline test modules.
+/// Concatenates the sources in `crates`, without the plugin and inline test modules.
 fn product_sources(root: &Path) -> Result<String> {
     let mut files = Vec::new();
     collect(&root.join("crates"), "rs", &mut files)?;
+    files.retain(|file| !file.starts_with(root.join("crates/kubectl-lws")));
     let mut text = String::new();
     for file in files {
         let source = fs::read_to_string(file)?;
