@@ -154,6 +154,8 @@ async fn run_for_drain(
             })?)?;
             if let Some(limitation) = limitation {
                 output::print_stderr(&format!("warning: {limitation}"));
+            } else if code != 0 && arguments.wait {
+                output::print_stderr("error: timed out before the drain was safe");
             }
             return Ok(ExitCode::from(code));
         }

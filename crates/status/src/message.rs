@@ -26,6 +26,9 @@ pub const CANARY_STOP: &str = "The rollout stays where it is, because lws does n
 /// The remedy for a rollout whose new template selects no node.
 pub const NO_NODE_REMEDY: &str = "No node matches the new template; add such nodes, correct \
     its nodeSelector, affinity or tolerations, or undo the rollout";
+/// The remedy for a rollout whose groups do not fit where the old ones run.
+pub const LARGER_GROUP_REMEDY: &str = "Add capacity or undo the rollout, because a new group \
+    requests more than an old one frees, and a higher maxUnavailable may only stop the model";
 /// The start of the remedy for a rollout that `maxUnavailable` blocks. The fields to raise follow.
 pub const RAISE_LIMITS_REMEDY: &str =
     "If the new groups need the capacity or the volumes of the old ones, raise";
@@ -33,9 +36,13 @@ pub const RAISE_LIMITS_REMEDY: &str =
 /// Returns the remedy for a blocked rollout, if the `message` of a DisaggregatedSet ends with one.
 pub fn rollout_remedy(message: &str) -> Option<&str> {
     let (_, last) = message.rsplit_once(". ")?;
-    ([SPLIT_CAPACITY_REMEDY, LAST_SLICE_REMEDY, NO_NODE_REMEDY].contains(&last)
-        || last.starts_with(RAISE_LIMITS_REMEDY))
-    .then_some(last)
+    let remedies = [
+        SPLIT_CAPACITY_REMEDY,
+        LAST_SLICE_REMEDY,
+        NO_NODE_REMEDY,
+        LARGER_GROUP_REMEDY,
+    ];
+    (remedies.contains(&last) || last.starts_with(RAISE_LIMITS_REMEDY)).then_some(last)
 }
 
 /// Formats the end of the advice "raise maxUnavailable of `unit` to `value`". `unit` names a role

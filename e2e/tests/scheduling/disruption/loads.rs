@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 use lws_e2e::fixtures::capacity::{NEW, bound_pods, is_new};
 use lws_e2e::fixtures::model::{BOTH, Fault, Model, play};
 use lws_e2e::fixtures::starts::Start;
-use lws_e2e::{Kind, Object};
+use lws_e2e::{Kind, NamespaceState, Object};
 use serde_json::json;
 use tokio::time::sleep;
 
@@ -37,7 +37,16 @@ async fn load_outlasts_an_update() -> Result<()> {
         let loading = model.wait_for_reload(&leader).await?;
         model.size = size;
         model.apply(NEW).await?;
-        model.ensure_load_ends(&loading).await
+        model.ensure_load_ends(&loading).await?;
+        let advice = match size {
+            OVERSIZED => "requests more than an old one frees",
+            _ => "maxUnavailable",
+        };
+        let advises = |state: &NamespaceState| {
+            let conditions = state.get(model.kind(), "llm").at("/status/conditions");
+            conditions.to_string().contains(advice)
+        };
+        model.wait_for("the status names the remedy", advises).await
     })
     .await
 }

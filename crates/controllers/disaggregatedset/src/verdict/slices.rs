@@ -12,7 +12,7 @@ use lws_model::{Placement, Pod};
 use lws_plan::batch::CreateBatch;
 use lws_policies::capacity::{GroupRequests, completes, follows_failure_of};
 use lws_resources::requests::Requests;
-use lws_status::message::{LAST_SLICE_REMEDY, NO_NODE_REMEDY};
+use lws_status::message::{LARGER_GROUP_REMEDY, LAST_SLICE_REMEDY, NO_NODE_REMEDY};
 use serde_json::json;
 
 use super::copies::{self, ChildCopy};
@@ -169,6 +169,9 @@ pub(super) fn decide<'a>(
                     // Any other remedy would stop old groups in vain.
                     // Test: `mistyped_selector_of_roles`.
                     _ if selects_no_node => Some(NO_NODE_REMEDY.to_owned()),
+                    SliceVerdict::Blocked if has_larger_groups(snapshot, index) => {
+                        Some(LARGER_GROUP_REMEDY.to_owned())
+                    }
                     SliceVerdict::Blocked => slice::remedy(&slice, is_capacity_split),
                     _ if is_last_slice_needed && concurrency.queue.contains(&position) => {
                         Some(LAST_SLICE_REMEDY.to_owned())
@@ -476,6 +479,23 @@ fn occupies_needed_capacity(snapshot: &DsSnapshot, child: &DsChild) -> bool {
         .filter(|it| it.slice == child.slice);
     !snapshot.is_target(child)
         && new.any(|new| could_use_capacity_of(snapshot, new, is_own_revision))
+}
+
+/// Checks whether a new group lacks capacity, and requests more than an old group of its role.
+// Test: `load_outlasts_an_update`.
+fn has_larger_groups(snapshot: &DsSnapshot, slice: u32) -> bool {
+    let children = || snapshot.children.in_slice(slice);
+    let requests = |child: &DsChild| GroupRequests::of(&child.lws.spec);
+    let is_unscheduled = |it| {
+        snapshot
+            .observation(it)
+            .is_some_and(|it| it.is_unscheduled_role)
+    };
+    let mut new = children().filter(|it| snapshot.is_target(it) && is_unscheduled(it));
+    new.any(|new| {
+        let mut old = children().filter(|it| it.role() == new.role() && it.replicas() > 0);
+        old.any(|old| requests(new).exceeds(&requests(old)))
+    })
 }
 
 /// Checks whether the revision of `old` occupies all that the new roles of its slice lack.

@@ -7,7 +7,7 @@ use lws_policies::capacity::Lack;
 use lws_policies::capacity::pending_groups::{DeviceRequests, PendingGroup};
 use lws_resources::affinity::ties_groups;
 use lws_resources::requests::CLAIMED_DEVICES;
-use lws_status::message::NO_NODE_REMEDY;
+use lws_status::message::{LARGER_GROUP_REMEDY, NO_NODE_REMEDY};
 
 use super::causes::Causes;
 use crate::limits::RolloutLimits;
@@ -62,6 +62,8 @@ pub(super) fn describe(
         // More capacity would not help, and stopping an old group would cost serving.
         // Test: `failing_revision_is_not_advised_to_replace_old_groups`.
         "The new revision is failing, so correct its template or undo the rollout"
+    } else if is_surging && snapshot.non_serving_groups.needs_more_capacity {
+        LARGER_GROUP_REMEDY
     } else if is_surging {
         surge_remedy(lws)
     } else if partially_scheduled.is_empty() {
