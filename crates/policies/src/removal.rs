@@ -1,7 +1,7 @@
 //! Builds the steps for every deletion of a leader pod by the controllers.
 //!
 //! After the deletion, the garbage collector deletes the workers, and the leader's StatefulSet or
-//! ReplicaSet creates a new leader. [`Removal`] lists the reasons, and [`Removal::rule`] defines
+//! ReplicaSet creates a new leader. [`Removal`] lists the reasons, and its method `rule` defines
 //! how each one is carried out. A new reason needs a variant here, and the place that decides on
 //! it.
 //!

@@ -269,7 +269,7 @@ impl DryRunResult {
     }
 
     /// Returns the status fields that report this result. Dry runs that keep failing for
-    /// [`ERROR_TOLERANCE`] count as a rejection.
+    /// `ERROR_TOLERANCE` count as a rejection.
     ///
     /// A `recorded` rejection keeps its message until the dry runs pass or are no longer retried.
     /// Otherwise, an error text that differs each time would cause an endless loop of status writes

@@ -54,7 +54,7 @@ pub struct StsState {
     pub is_rollback: bool,
     /// Whether every surge group is unschedulable or blocked by a ResourceQuota, so that unready
     /// old groups may be replaced without surge. Stays false while all those old groups [may still
-    /// recover](crate::model::recovery).
+    /// recover](lws_model::recovery).
     pub surge_lacks_capacity: bool,
     /// Whether there are unready old groups below `spec.replicas`, and all of them [cannot
     /// serve](lws_policies::capacity::cannot_serve). False if one is merely loading or has a
