@@ -61,7 +61,7 @@ const DETECTIONS: &[(Mutant, Invariant, &str)] = &[
     (DeniesAllLeaders, RecoveryFirst, "combined/random"),
     (SkipsDisruptionBudgets, DisruptionBudget, "drains/two_drains_at_once"),
     (SkipsDisruptionBudgets, DisruptionBudget, "drains/preemption_with_other_victims"),
-    (NeverEvictsLeaders, DrainsEnd, "drains/two_drains_at_once"),
+    (NeverEvictsLeaders, DrainsEnd, "drains/drains_while_the_manager_is_down"),
     (WorkersLeaveGang, GangMembership, "gang/second_group_waits_for_capacity"),
     (IgnoresGangPolicy, SchedulingObjects, "gang/min_count_follows_size"),
     (KeepsPodGroups, PodGroupLifetime, "gang/pod_groups_follow_scaling"),
