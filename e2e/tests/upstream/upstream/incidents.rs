@@ -22,7 +22,8 @@ const LOAD: u64 = 12;
 const BETWEEN_INCIDENTS: Duration = Duration::from_secs(6);
 /// Upstream waits for no timer, so its model is back within a few loads, or never.
 const RECOVERY_UNDER_UPSTREAM: Duration = Duration::from_secs(4 * LOAD);
-const CASES_AT_ONCE: usize = 24;
+/// With 24, the scheduler of a two-core machine falls half a minute behind, and cases time out.
+const CASES_AT_ONCE: usize = 10;
 
 #[derive(Clone, Copy, Debug)]
 enum Incident {
