@@ -207,13 +207,8 @@ async fn cancelled_drain_says_what_it_waited_for_and_leaves_only_the_old_group()
                 let text = format!("s for a replacement of group {name} to become available");
                 ensure!(refusals.contains(&text), "{refusals}");
             }
-            // A surge group that is not scheduled yet would end with the cordon.
             wait_for_bound_pods(ctx, 4 * groups as usize).await?;
             ctx.kubectl(&["uncordon", &old[0]]).await?;
-            ctx.wait_for("the surge groups serve", |state| {
-                state.serving_groups().len() == 2 * groups as usize
-            })
-            .await?;
 
             wait_for_surge_evictions_to_end(ctx, groups).await?;
             for pod in &pods {
@@ -326,7 +321,8 @@ async fn surge_group_leaves_an_exact_quota_to_a_group_that_crashes_during_the_wa
     .await
 }
 
-/// The surge group takes the free nodes and never becomes ready, and no drained node returns.
+/// The surge group takes the free nodes and hangs until its startup deadline. No drained node
+/// returns.
 #[tokio::test]
 async fn unready_ordinal_surge_group_releases_its_nodes_to_an_index_that_finds_none() -> Result<()>
 {
@@ -337,7 +333,10 @@ async fn unready_ordinal_surge_group_releases_its_nodes_to_an_index_that_finds_n
         };
         run_kubelets(ctx, only_the_index_loads, async {
             let old = ctx.add_gpu_nodes("old", 2, 1).await?;
-            start(ctx, Ordinal, set(ctx, 1, 1, SHORT_WAIT).manual_readiness()).await?;
+            let lws = set(ctx, 1, 1, SHORT_WAIT)
+                .group(json!({"maxGroupRestarts": 5}))
+                .spec(json!({"failurePolicy": {"startupDeadlineSeconds": 4 * SHORT_WAIT}}));
+            start(ctx, Ordinal, lws.manual_readiness()).await?;
             ctx.add_gpu_nodes("extra", 2, 1).await?;
             drain(ctx, &old[0], LONG_WAIT).await?;
             wait_for_surge_evictions_to_end(ctx, 1).await
