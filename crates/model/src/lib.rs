@@ -69,7 +69,7 @@ pub use pod::partial_readiness::PartialReadiness;
 pub use pod::restart::Restart;
 pub use pod::scheduler_report::SchedulerReport;
 pub use pod::{Phase, Pod};
-pub use revision::{Revision, is_rollback, was_applied_after_failure, was_rolled_back};
+pub use revision::{Revision, is_rollback, was_rolled_back};
 pub use service::Service;
 pub use values::compact::{CompactList, CompactMap};
 pub use values::duration::{GoDuration, InvalidDuration};

@@ -72,17 +72,3 @@ pub fn is_rollback(
     old.min()
         .is_some_and(|oldest| was_rolled_back(oldest, target))
 }
-
-/// Returns whether a template was applied after an old revision [began to
-/// fail](super::Lws::is_failing), and so may be the user's fix. A template that was applied before
-/// the failure may have the same problem.
-///
-/// The template may still not work, and the old revision may recover, for example when its image
-/// registry is back. So callers use the result only to decide which revision gets nodes first, and
-/// never to delete a ready old group.
-pub fn was_applied_after_failure(
-    applied: Option<Timestamp>,
-    failing_since: Option<Timestamp>,
-) -> bool {
-    failing_since.is_some() && failing_since <= applied
-}

@@ -8,8 +8,8 @@
 //! | Which nodes could a pod use, and who else needs them? | [`Pool`] |
 //! | Which groups occupy capacity, but do not serve? | [`NonServingGroup`] |
 //! | Would their capacity be enough for a waiting group? | [`completes`] |
-//! | Does the old revision have priority over the new one? | [`StableRevision`], [`has_unusable_role`] |
-//! | Must a failing revision release its capacity, because nothing serves? | [`FailedRevision`] |
+//! | Which of two revisions gets the capacity? | [`priority()`] |
+//! | Which template does a set fall back to, and when? | [`StableRevision`], [`has_unusable_role`] |
 //!
 //! This module writes nothing. Rollouts, drains and the capacity
 //! controller act on the answers. See `docs/design/capacity.md`.
@@ -23,6 +23,7 @@ mod outage;
 pub mod pending_groups;
 mod pool;
 mod precedence;
+mod priority;
 mod shortage;
 mod stable;
 
@@ -30,14 +31,13 @@ use std::time::Duration;
 
 pub(crate) use self::amounts::PODS;
 pub use self::amounts::{Amounts, GroupRequests};
-pub use self::outage::FailedRevision;
-pub use self::outage::{copy_of, lacks_released_capacity, serving_copies};
+pub use self::outage::{copy_of, is_down, lacks_released_capacity, serving_copies};
 pub use self::pool::{Pool, competing_peers, selects_no_node};
 pub use self::precedence::{CapacityDemand, NonServingGroup, cannot_serve, completes};
+pub use self::priority::{Priority, RevisionRecord, priority};
 pub use self::shortage::{Lack, Shortage, Shortages, UnscheduledRole};
 pub use self::stable::{
-    StableRevision, follows_failure_of, has_served, has_unusable_role, is_stalled,
-    needs_failing_role, protects_old_groups, unusable_roles,
+    StableRevision, has_served, has_unusable_role, is_stalled, protects_old_groups, unusable_roles,
 };
 
 /// How long lws waits for the scheduler to use free capacity. By default, kube-scheduler retries a

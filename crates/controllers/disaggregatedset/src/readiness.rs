@@ -16,7 +16,7 @@ use lws_cache::Cache;
 use lws_model::numbers::{count, unsigned};
 use lws_model::{Health, Lws, Placement, Pod};
 use lws_policies::capacity::{
-    CapacityDemand, FailedRevision, Pool, Shortages, UnscheduledRole, cannot_serve, selects_no_node,
+    CapacityDemand, Pool, Shortages, UnscheduledRole, cannot_serve, is_down, selects_no_node,
 };
 
 pub use self::group::ChildGroup;
@@ -55,8 +55,8 @@ pub struct Observation {
     pub cannot_serve: bool,
     /// Whether the capacity controller [acts on the child](Cache::reclaims_capacity).
     pub reclaims_capacity: bool,
-    /// Set if the child is failing while nothing serves.
-    pub failed: Option<FailedRevision>,
+    /// Whether the child is failing, and no copy of the model serves.
+    pub is_down: bool,
     /// When the last terminating pod will count as [stuck](Cache::stuck_at), if it has not exited
     /// by then.
     pub terminating_until: Option<Timestamp>,
@@ -199,7 +199,6 @@ pub fn observe(child: &Lws, cache: &Cache) -> Result<Observation, String> {
         && child.status.observed_generation >= child.meta.generation
         && workload.has_observed_replicas(replicas);
     let shortages = Shortages::observe(child, cache);
-    let mut failing = child.status.failing_revisions.iter();
     let mut observation = Observation {
         is_observed,
         unschedulable_since: shortages.since(),
@@ -208,7 +207,7 @@ pub fn observe(child: &Lws, cache: &Cache) -> Result<Observation, String> {
             && !groups.is_empty()
             && groups.iter().all(is_not_serving),
         reclaims_capacity: cache.reclaims_capacity(child),
-        failed: failing.find_map(|it| FailedRevision::observe(child, &it.revision, cache)),
+        is_down: !child.status.failing_revisions.is_empty() && is_down(child, cache),
         terminating_until: cache
             .terminating_pods(child)
             .iter()

@@ -9,6 +9,7 @@ use lws_cache::Cache;
 use lws_model::Timers;
 use lws_model::serving::scarcest_role;
 use lws_model::{DomainSupport, Ds, Lws, ObjectKey, Revision, RoleScaler, state};
+use lws_policies::capacity::{Priority, RevisionRecord, priority};
 use lws_policies::disruption::budget::DisruptionBudgets;
 use lws_policies::disruption::surge_evictions::SurgeEvictions;
 use lws_resources::{child_lws, role_scaler};
@@ -156,10 +157,20 @@ impl DsSnapshot {
             .filter(move |child| self.is_target(child) && child.slice < self.slices())
     }
 
-    /// Checks whether a role of the current revision is failing.
-    pub(super) fn is_target_failing(&self) -> bool {
-        self.target_children()
-            .any(|it| it.lws.role_failing_since().is_some())
+    /// Returns whether the revision of `old` or the current one gets the capacity of its slice.
+    pub(super) fn priority(&self, old: &DsChild) -> Priority {
+        let roles = || self.target_children().map(|it| &*it.lws);
+        let in_slice = self.target_children().filter(|it| it.slice == old.slice);
+        let new = match in_slice.min_by_key(|it| it.lws.meta.creation_timestamp) {
+            Some(first) => RevisionRecord::of_role(&first.lws, roles()),
+            // The slice has not begun to update, but the revision may be failing in another.
+            None => RevisionRecord {
+                failing_since: roles().filter_map(Lws::role_failing_since).min(),
+                ..RevisionRecord::default()
+            },
+        };
+        let is_down = self.observation(old).is_some_and(|it| it.is_down);
+        priority(RevisionRecord::of_role(&old.lws, []), new, is_down)
     }
 
     /// Checks whether the revision of `child` was abandoned before it served in any slice: no group

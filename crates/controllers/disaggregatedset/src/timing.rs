@@ -10,6 +10,7 @@ use lws_api::disaggregatedset::Role;
 use lws_api::progress::RolloutProgress;
 use lws_model::Timers;
 use lws_model::numbers::unsigned;
+use lws_policies::capacity::Priority;
 use lws_status::progress::{ObservedRollout, exceeded};
 
 use super::children::DsChild;
@@ -119,11 +120,12 @@ fn observe_rollout(snapshot: &DsSnapshot, is_complete: bool) -> ObservedRollout 
 }
 
 fn old_failed_at(snapshot: &DsSnapshot) -> Option<Timestamp> {
-    if snapshot.is_target_failing() {
-        return None;
-    }
-    let observed = snapshot.observations.values().flatten();
-    observed.filter_map(|it| Some(it.failed?.since)).max()
+    let children = snapshot.children.list.iter();
+    children
+        .filter_map(|it| Some((it, it.lws.role_failing_since()?)))
+        .filter(|(it, _)| snapshot.priority(it) == Priority::Outage)
+        .map(|(_, since)| since)
+        .max()
 }
 
 /// Returns the desired groups of all roles and slices. They are read from the spec and the scalers,

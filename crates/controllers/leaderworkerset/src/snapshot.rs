@@ -14,6 +14,7 @@ mod unready_workers;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use jiff::Timestamp;
 use lws_api::failure::RecentFailure;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::label;
@@ -23,12 +24,14 @@ use lws_model::Timers;
 use lws_model::state::reclaims;
 use lws_model::{
     CompactMap, Deployment, GroupView, Health, Kind, Lws, ObjectKey, Pod, ReplicaSet, Revision,
-    Service, StatefulSet, Uid, VolumeClaim, was_applied_after_failure,
+    Service, StatefulSet, Uid, VolumeClaim,
 };
 use lws_plan::FailedWrite;
 use lws_plan::denial::{ApiDenial, lasting_reason, without_usage};
 use lws_policies::capacity::pending_groups::{PendingGroup, pending_groups};
-use lws_policies::capacity::{Shortages, StableRevision, protects_old_groups};
+use lws_policies::capacity::{
+    Priority, RevisionRecord, Shortages, StableRevision, priority, protects_old_groups,
+};
 use lws_policies::disruption::budget::DisruptionBudgets;
 use lws_policies::disruption::surge_evictions::{Queue, SurgeEvictions};
 use lws_resources::group_size;
@@ -158,9 +161,9 @@ impl LwsSnapshot {
     /// Returns whether old groups that are down restart on their own revision, instead of being
     /// replaced by the new revision `key`.
     ///
-    /// That requires `maxUnavailable: 0`, and that `key` has never been available. Unless `key` is
-    /// failing, it also requires a progress deadline, and that `key` is no likely fix: it was not
-    /// applied after the groups failed, and they are not failing while nothing serves.
+    /// That requires `maxUnavailable: 0`, that `key` has never been available, and that it has no
+    /// [priority](Self::priority). Unless `key` is failing, it also requires a progress deadline,
+    /// and that the groups went down after `key` was applied.
     // Test: `old_group_that_goes_down_during_a_rollout_keeps_its_revision`.
     pub(crate) fn lets_old_groups_restart(&self, key: &str) -> bool {
         let lws = &*self.lws;
@@ -177,7 +180,7 @@ impl LwsSnapshot {
         };
         // Decide this without the leaders, because a crashing group has none between two starts.
         // Test: `early_fix_takes_the_index_of_a_crashing_group`.
-        if !lws.is_failing(key) && self.non_serving_groups.last_old_failure(key).is_some() {
+        if self.outage_since(key).is_some() {
             return false;
         }
         let applied = revision.meta.creation_timestamp;
@@ -187,19 +190,25 @@ impl LwsSnapshot {
             .all(|leader| {
                 let old = leader.meta.label(label::REVISION);
                 let down_since = leader.ready_transition.or(leader.meta.creation_timestamp);
-                let is_replaced =
-                    !lws.is_failing(key) && (self.may_fix(key, leader) || down_since <= applied);
-                old == key || (lws.was_ever_available(old) && !is_replaced)
+                match self.priority(old, key) {
+                    Priority::OldNeverServed | Priority::Outage | Priority::Fix => old == key,
+                    Priority::FailedFix | Priority::Fallback => true,
+                    Priority::Old => down_since > applied,
+                }
             })
     }
 
-    /// Returns whether the revision `key` was applied after the revision of `leader` began to fail,
-    /// and so may be the fix.
-    pub(crate) fn may_fix(&self, key: &str, leader: &Pod) -> bool {
-        let failing_since = self.lws.failing_since(leader.meta.label(label::REVISION));
-        let revision = by_key(&self.revisions, &self.lws.meta.uid, key);
-        let applied = revision.and_then(|it| it.meta.creation_timestamp);
-        was_applied_after_failure(applied, failing_since)
+    /// Returns whether the revision `old` or `new` gets the capacity that both need.
+    pub(crate) fn priority(&self, old: &str, new: &str) -> Priority {
+        let record = |key| RevisionRecord::of(&self.lws, key, &self.revisions);
+        priority(record(old), record(new), self.non_serving_groups.is_down)
+    }
+
+    /// Returns when the [outage](Priority::Outage) began that gives the revision `key` priority.
+    pub(crate) fn outage_since(&self, key: &str) -> Option<Timestamp> {
+        let failing = self.lws.status.failing_revisions.iter();
+        let old = failing.filter(|it| self.priority(&it.revision, key) == Priority::Outage);
+        old.filter_map(|it| Some(it.time.as_ref()?.0)).max()
     }
 
     /// Returns the leaders of the old groups to delete: those that cannot serve, and occupy

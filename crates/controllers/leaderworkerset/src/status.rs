@@ -221,9 +221,7 @@ fn track_progress(
     };
     rollout.is_complete |= summary.relies_on_surge_group;
     rollout.is_complete &= !status_input.has_old_template();
-    if !lws.is_failing(key) {
-        rollout.old_failed_at = snapshot.non_serving_groups.last_old_failure(key);
-    }
+    rollout.old_failed_at = snapshot.outage_since(key);
     let stored = stop::stored_progress(lws, key);
     let progress = rollout.track(stored.as_ref(), Some(deadline), timers.now)?;
     if summary.is_paused && progress.last_progress_time.is_some() {

@@ -5,9 +5,10 @@ pub(super) mod cause;
 pub(super) mod old_template;
 
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use lws_api::names::label;
 use lws_api::progress::RolloutProgress;
-use lws_model::Timers;
-use lws_model::{Lws, state};
+use lws_model::{Lws, Timers, state};
+use lws_policies::capacity::Priority;
 use lws_status::progress::exceeded;
 
 use self::cause::StopCause;
@@ -28,18 +29,16 @@ impl StopCause {
         new: NewGroups,
         timers: &Timers,
     ) -> Option<Self> {
-        let (lws, key) = (context.lws, &context.revision.key);
-        let set = &context.snapshot.surge_evictions;
-        // If the new revision is failing, an eviction gets a surge group of the old one, unless
-        // that failed first.
+        let (snapshot, key) = (context.snapshot, &context.revision.key);
+        let set = &snapshot.surge_evictions;
+        // If the set falls back to a revision that serves, an eviction gets a surge group of it.
         // Tests: `pause_while_a_drain_waits_beside_a_mistyped_tag`,
         // `fix_that_fails_one_pull_replaces_a_surge_group_that_cannot_start`.
-        let is_replacing = lws.is_failing(key)
-            && !lws.was_ever_available(key)
-            && set.needs_surge_group(timers)
-            && set
-                .available(timers)
-                .any(|it| !context.snapshot.may_fix(key, &it.leader))
+        let mut serving = set
+            .available(timers)
+            .map(|it| it.leader.meta.label(label::REVISION));
+        let is_replacing = set.needs_surge_group(timers)
+            && serving.any(|old| snapshot.priority(old, key) == Priority::Fallback)
             && context.limits.desired_replicas > 0;
         Self::by_user_or_deadline(context, new, timers)
             .or(is_replacing.then_some(Self::ReplacingGroup))

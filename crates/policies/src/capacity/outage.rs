@@ -1,43 +1,13 @@
-//! Decides whether the model is down, and which revision must then release its capacity.
+//! Decides whether the model is down, and whether a new revision has failed to end the outage.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jiff::Timestamp;
 use lws_api::names::{ds_label, label};
 use lws_cache::Cache;
-use lws_model::recovery::ROLLOUT_TOLERANCE;
 use lws_model::serving::revision_serves;
-use lws_model::{Lws, Pod, Timers};
+use lws_model::{Lws, Pod};
 
 use super::UnscheduledRole;
-
-/// A revision that has been available, but is failing while no copy of the model serves.
-///
-/// Limits protect only what serves. So whatever the cause of its failure, such a revision gives its
-/// capacity to a newer one that is not failing, unless its groups are loading.
-// Tests: `fix_gets_the_capacity_of_a_failing_revision`,
-// `waiting_update_gets_the_capacity_of_a_revision_that_begins_to_fail`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct FailedRevision {
-    /// The time since which the revision has been failing. The rollout's progress deadline starts
-    /// again then, because the new revision may have stalled only for lack of capacity.
-    // Test: `stalled_update_gets_the_capacity_of_a_revision_that_begins_to_fail`.
-    pub since: Timestamp,
-}
-
-impl FailedRevision {
-    /// Returns `None` unless the revision `key` of `lws` has failed in this way.
-    pub fn observe(lws: &Lws, key: &str, cache: &Cache) -> Option<Self> {
-        let since = lws.failing_since(key)?;
-        (lws.was_ever_available(key) && is_down(lws, cache)).then_some(Self { since })
-    }
-
-    /// Returns whether the revision has had its minute to recover, for example from one failed
-    /// image pull.
-    pub fn must_release_capacity(self, timers: &Timers) -> bool {
-        timers.has_expired(self.since, ROLLOUT_TOLERANCE)
-    }
-}
 
 /// Returns whether the new revision of `lws` lacks capacity although the old one occupies none, and
 /// nothing serves or loads. If that lasts, the new revision counts as failing, so that the old one
@@ -79,7 +49,7 @@ pub fn lacks_released_capacity(lws: &Lws, key: &str, cache: &Cache) -> bool {
 
 /// Returns whether no copy of the model serves. An unready group counts as serving if it
 /// [may answer](lws_model::Group::may_answer) requests.
-pub(super) fn is_down(lws: &Lws, cache: &Cache) -> bool {
+pub fn is_down(lws: &Lws, cache: &Cache) -> bool {
     let mut ready = cache.leaders_of(lws.key()).filter(|leader| leader.ready);
     !ready.any(|leader| cache.group(leader).may_answer(lws))
         && serving_copies(lws, cache).is_empty()

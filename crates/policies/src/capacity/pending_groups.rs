@@ -7,13 +7,14 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use lws_api::names::{ds_label, label};
 use lws_cache::Cache;
-use lws_model::{Group, Lws, Pod, Revision, was_applied_after_failure};
+use lws_model::{Group, Lws, Pod, Revision};
 use lws_resources::affinity::colocation_topology;
 use lws_resources::stored_revisions::{by_key, restore};
 
-use crate::capacity::{
-    Amounts, CapacityDemand, GroupRequests, Lack, NonServingGroup, Shortage, Shortages, has_served,
-    is_stalled, needs_failing_role, unusable_roles,
+use super::stable::required_roles;
+use super::{
+    Amounts, CapacityDemand, GroupRequests, Lack, NonServingGroup, Priority, RevisionRecord,
+    Shortage, Shortages, has_served, is_down, is_stalled, priority, unusable_roles,
 };
 
 /// A group that lacks nodes or quota.
@@ -151,25 +152,23 @@ pub fn reclaimable(lws: &Lws, cache: &Cache) -> Vec<(Group, Arc<str>)> {
     for holder in holders {
         let key = holder.members.leader.meta.label(label::REVISION);
         let own = RevisionOf::new(lws, key, cache);
-        // If this group's template was applied after the waiting revision began to fail, the
-        // template may be the fix. The group then keeps its capacity until a role of its own
-        // revision fails or the rollout stalls.
-        let may_still_start =
-            !is_stalled && !lws.is_failing(key) && !needs_failing_role(lws, cache);
         let comes_first = |other: &&WaitingRevision<'_>| {
             let revision = RevisionOf::new(other.set, &other.key, cache);
-            // A returning group would release the capacity again to a revision that has served.
-            // Test: `returning_index_takes_nodes_only_from_a_revision_that_never_served`.
-            let has_priority = other.set.was_ever_available(&other.key)
-                && !(other.is_returning && has_served(lws, key, cache))
-                && !(may_still_start
-                    && was_applied_after_failure(own.applied, other.set.failing_since(&other.key)));
-            // A revision that has been available would take the capacity back at once.
-            // Test: `stalled_rollout_reclaims_nothing_from_a_revision_that_was_available`.
-            let is_newer = is_stalled && revision.order > own.order && !lws.was_ever_available(key);
+            let has_priority = match priority(revision.record, own.record, other.is_down) {
+                // A revision that has been available would take the capacity back at once.
+                // Test: `stalled_rollout_reclaims_nothing_from_a_revision_that_was_available`.
+                Priority::OldNeverServed => {
+                    is_stalled && revision.order > own.order && !own.record.has_served
+                }
+                // A returning group would release the capacity again to a revision that has served.
+                // Test: `returning_index_takes_nodes_only_from_a_revision_that_never_served`.
+                _ if other.is_returning && has_served(lws, key, cache) => false,
+                Priority::Outage | Priority::Fix => is_stalled,
+                Priority::FailedFix | Priority::Fallback | Priority::Old => true,
+            };
             // Never take a group's capacity for another role of the same revision, because the
             // roles need each other to serve.
-            revision.key != own.key && (has_priority || is_newer)
+            revision.key != own.key && has_priority
         };
         let mut others = waiting.iter().filter(comes_first);
         if let Some(other) = others.find(|other| other.capacity.could_use(&holder.members)) {
@@ -185,6 +184,7 @@ struct WaitingRevision<'a> {
     key: String,
     /// Whether the groups are evicted Ordinal groups for which surge groups stand in.
     is_returning: bool,
+    is_down: bool,
     /// The name of one waiting leader, or of the set if a quota rejects the creation of its
     /// leaders.
     name: Arc<str>,
@@ -221,6 +221,7 @@ impl<'a> WaitingRevision<'a> {
                 set,
                 key: key.to_owned(),
                 is_returning,
+                is_down: is_down(set, cache),
                 name: first.unwrap_or(set.key()).name.clone(),
                 capacity: CapacityDemand::new(&waiting, &spec, set, cache),
             })
@@ -233,7 +234,7 @@ impl<'a> WaitingRevision<'a> {
 /// LeaderWorkerSet.
 struct RevisionOf<'a> {
     key: &'a str,
-    applied: Option<Timestamp>,
+    record: RevisionRecord,
     /// A sort key that is higher for a later revision. The LeaderWorkerSet's creation time comes
     /// first, because a DisaggregatedSet creates a new one for each revision.
     order: (Option<Timestamp>, Option<i64>),
@@ -244,7 +245,10 @@ impl<'a> RevisionOf<'a> {
         let stored = by_key(cache.revisions_of(set.key()), &set.meta.uid, key);
         Self {
             key: set.meta.labels.get(ds_label::REVISION).unwrap_or(key),
-            applied: stored.and_then(|it| it.meta.creation_timestamp),
+            record: match set.meta.ds_key() {
+                Some(_) => RevisionRecord::of_role(set, required_roles(set, cache)),
+                None => RevisionRecord::of(set, key, stored),
+            },
             order: (set.meta.creation_timestamp, stored.map(|it| it.number)),
         }
     }

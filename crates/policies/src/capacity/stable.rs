@@ -1,5 +1,5 @@
-//! Decides when the old revision gets priority for capacity, because the new revision is failing.
-//! See `docs/design/rollouts.md`.
+//! Decides when a set falls back to its old revision, because the new revision is failing. See
+//! `docs/design/rollouts.md`.
 
 use std::sync::Arc;
 
@@ -10,11 +10,10 @@ use lws_api::record::RolloutPhase;
 use lws_cache::{Cache, RoleScope};
 use lws_model::numbers::{count, unsigned};
 use lws_model::recovery::ROLLOUT_TOLERANCE;
-use lws_model::{
-    Group, Health, Lws, Pod, Revision, state, was_applied_after_failure, was_rolled_back,
-};
+use lws_model::{Group, Health, Lws, Pod, Revision, state};
 
 use super::outage::{copy_of, is_down};
+use super::priority::{Priority, RevisionRecord, priority};
 use super::shortage::UnscheduledRole;
 
 /// Returns whether the rollout of `lws`, or of its DisaggregatedSet, has exceeded
@@ -76,7 +75,9 @@ impl StableRevision {
             return None;
         }
         let target = latest_revision(lws, cache)?.key();
-        let fails_during_outage = lws.is_failing(target) && is_down(lws, cache);
+        let record = |key| RevisionRecord::of(lws, key, cache.revisions_of(lws.key()));
+        let mut new = record(target);
+        let fails_during_outage = new.failing_since.is_some() && is_down(lws, cache);
         if !protects_old_groups(lws) && !fails_during_outage {
             return None;
         }
@@ -86,31 +87,36 @@ impl StableRevision {
         // template, treat the paused rollout as stalled. Otherwise, the pause would bring back the
         // bad template.
         let is_paused = state::is_lws_paused(&lws.meta);
-        let is_stalled = is_stalled(lws, cache) || (is_paused && is_in_use);
+        new.is_stalled = is_stalled(lws, cache) || (is_paused && is_in_use);
 
-        let is_bad = !lws.was_ever_available(target) && (is_stalled || lws.is_failing(target));
-        let cannot_restore = !is_in_use && (lws.spec.partition() > 0 || lws.is_failing(revision));
-        if !is_bad || cannot_restore || runs_other_available_revision(revision, lws, cache) {
+        // A failure of the stable revision does not change the priority, but sets `ends_at`.
+        let mut old = record(revision);
+        let old_failure = old.failing_since.take();
+        let cannot_restore = !is_in_use && (lws.spec.partition() > 0 || old_failure.is_some());
+        if priority(old, new, fails_during_outage) != Priority::Fallback
+            || cannot_restore
+            || runs_other_available_revision(revision, lws, cache)
+        {
             return None;
         }
 
         let rollout = if is_in_use {
             BadRollout::Reverted
-        } else if is_stalled || is_paused {
+        } else if new.is_stalled || is_paused {
             BadRollout::Halted
         } else {
             BadRollout::Running
         };
-        let after_a_minute = |key| lws.failing_since(key)?.checked_add(ROLLOUT_TOLERANCE).ok();
+        let after_a_minute = |since: Option<Timestamp>| since?.checked_add(ROLLOUT_TOLERANCE).ok();
         Some(Self {
             revision: revision.clone(),
             target: target.to_owned(),
-            due_at: if is_stalled || lws.spec.replicas() == 0 {
+            due_at: if new.is_stalled || lws.spec.replicas() == 0 {
                 Timestamp::MIN
             } else {
-                after_a_minute(target)?
+                after_a_minute(new.failing_since)?
             },
-            ends_at: after_a_minute(revision),
+            ends_at: after_a_minute(old_failure),
             is_in_use,
             lacks_groups: lacks_groups(rollout, revision, target, lws, cache),
         })
@@ -225,15 +231,6 @@ fn requested_groups(revision: &str, lws: &Lws, cache: &Cache) -> i32 {
     }
 }
 
-/// Returns whether `new` may repair the failing `old`, both LeaderWorkerSets of one
-/// DisaggregatedSet. It may if `new` was created after `old` began to fail, or if the user has
-/// rolled back from `old` to `new`.
-pub fn follows_failure_of(new: &Lws, old: &Lws) -> bool {
-    let (applied, since) = (new.meta.creation_timestamp, old.role_failing_since());
-    was_applied_after_failure(applied, since)
-        || (since.is_some() && was_rolled_back(old.meta.creation_timestamp, applied))
-}
-
 /// Returns whether the revision of a DisaggregatedSet's `child` has [`unusable_roles`].
 pub fn has_unusable_role(child: &Lws, cache: &Cache) -> bool {
     !unusable_roles(child, cache).is_empty()
@@ -260,13 +257,12 @@ pub fn unusable_roles<'a>(child: &'a Lws, cache: &'a Cache) -> Vec<&'a Lws> {
 }
 
 /// Lists the roles of each earlier revision in the slice of `child` that could serve again. Every
-/// role of such a revision has replicas, has been available, and did not fail before `child` was
-/// applied.
+/// role of such a revision has replicas, and has [`priority()`] over `child`.
 fn stable_roles<'a>(child: &'a Lws, cache: &'a Cache) -> impl Iterator<Item = &'a Lws> {
+    let new = RevisionRecord::of_role(child, required_roles(child, cache));
     let is_intact = move |role: &Lws| {
-        role.spec.replicas() > 0
-            && role.was_role_ever_available()
-            && !follows_failure_of(child, role)
+        let old = RevisionRecord::of_role(role, []);
+        role.spec.replicas() > 0 && priority(old, new, is_down(role, cache)).is_old()
     };
     cache.peers_of(child).filter(move |old| {
         has_same_label(ds_label::SLICE, old, child)
@@ -281,12 +277,6 @@ fn stable_roles<'a>(child: &'a Lws, cache: &'a Cache) -> impl Iterator<Item = &'
 /// needs.
 pub fn has_served(lws: &Lws, key: &str, cache: &Cache) -> bool {
     lws.was_ever_available(key) && required_roles(lws, cache).all(Lws::was_role_ever_available)
-}
-
-/// Returns whether another role that `child` needs in order to serve is failing.
-pub fn needs_failing_role(child: &Lws, cache: &Cache) -> bool {
-    required_roles(child, cache)
-        .any(|it| it.key() != child.key() && it.role_failing_since().is_some())
 }
 
 /// Lists the roles that `child` needs in order to serve: the LeaderWorkerSets with its slice and

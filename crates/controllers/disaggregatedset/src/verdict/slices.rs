@@ -10,7 +10,7 @@ use lws_model::Timers;
 use lws_model::recovery::ROLLOUT_TOLERANCE;
 use lws_model::{Placement, Pod};
 use lws_plan::batch::CreateBatch;
-use lws_policies::capacity::{GroupRequests, completes, follows_failure_of};
+use lws_policies::capacity::{GroupRequests, Priority, completes};
 use lws_resources::requests::Requests;
 use lws_status::message::{LARGER_GROUP_REMEDY, LAST_SLICE_REMEDY, NO_NODE_REMEDY};
 use serde_json::json;
@@ -220,18 +220,17 @@ fn should_stop_for_target(snapshot: &DsSnapshot, targets: &[RoleTarget], timers:
     {
         return false;
     }
-    snapshot.target_children().any(|new| {
-        // Do not halt the rollout if the user applied the new template after the old revision began
-        // to fail. Falling back to the old revision would not help.
-        // Test: `fix_of_a_role_outlasts_an_outage_of_its_registry_and_waits_for_higher_limits`.
-        // But if the old role has given up its groups, halting gives it another try.
-        let was_applied_after_failure = ever_available_old_children(snapshot)
-            .any(|old| follows_failure_of(&new.lws, &old.lws) && old.replicas() > 0);
-        !was_applied_after_failure
-            && !was_available_in_target(snapshot, new.role())
+    let cannot_serve = |new: &DsChild| {
+        !was_available_in_target(snapshot, new.role())
             && (shows_failure(snapshot, targets, new)
                 || blocks_scale_up(snapshot, targets, new, timers))
-    })
+    };
+    // Falling back helps only an old revision that has priority. But if a failing old role has
+    // given up its groups, halting gives it another try.
+    // Test: `fix_of_a_role_outlasts_an_outage_of_its_registry_and_waits_for_higher_limits`.
+    let may_serve = |old: &DsChild| old.replicas() == 0 || snapshot.priority(old).is_old();
+    snapshot.target_children().any(cannot_serve)
+        && ever_available_old_children(snapshot).all(may_serve)
 }
 
 /// Checks whether `new`, a LeaderWorkerSet of the new revision, is failing, which can halt the
@@ -440,15 +439,14 @@ fn is_restarting(snapshot: &DsSnapshot, old: &DsChild) -> bool {
         it.placement == Placement::Ended
             || (!it.is_ready && it.leader.meta.creation_timestamp > began)
     };
-    let is_worse = follows_failure_of(&first.lws, &old.lws)
-        || (old.lws.role_failing_since().is_some()
-            && new().any(|it| it.lws.was_role_ever_available()));
+    let is_superseded =
+        old.lws.role_failing_since().is_some() && new().any(|it| it.lws.was_role_ever_available());
     own.reclaims_capacity
         && old.replicas() > 0
-        && old.lws.was_role_ever_available()
         && old.lws.meta.creation_timestamp < began
-        && !is_worse
         && own.groups.iter().all(is_recreated)
+        && snapshot.priority(old).is_old()
+        && !is_superseded
 }
 
 /// Checks whether the groups of an old `child` are not expected to serve again.
@@ -517,22 +515,21 @@ fn completes_target(snapshot: &DsSnapshot, old: &DsChild) -> bool {
     completes(&Vec::from_iter(demands), &Vec::from_iter(holders))
 }
 
-/// Returns the new LeaderWorkerSet of the role of `old`, if `old` is failing while no copy of the
-/// model serves. Returns `None` while a group of `old` is loading, or the new revision is failing
-/// too.
+/// Returns the new LeaderWorkerSet of the role of `old`, if `old` has caused an
+/// [outage](Priority::Outage) and none of its groups is loading.
 fn awaited_fix<'a>(
     snapshot: &'a DsSnapshot,
     old: &DsChild,
     timers: &Timers,
 ) -> Option<&'a DsChild> {
-    let own = snapshot.observation(old)?;
+    let own = snapshot.observation(old).filter(|it| it.is_down)?;
     // A container that cannot start gets a minute. A group between two starts gets none, because it
     // would be loading again by then.
     // Test: `fix_waits_for_one_startup_deadline_of_a_hang`.
     let cannot_start = own.groups.iter().any(|it| it.pods().any(Pod::cannot_start));
-    if (!own.failed?.must_release_capacity(timers) && cannot_start)
+    if (cannot_start && !has_lasted(old.lws.role_failing_since(), timers))
         || own.groups.iter().any(|it| it.is_loading)
-        || snapshot.is_target_failing()
+        || snapshot.priority(old) != Priority::Outage
     {
         return None;
     }

@@ -4,15 +4,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use jiff::Timestamp;
 use lws_api::names::label;
 use lws_cache::Cache;
 use lws_model::numbers::count;
 use lws_model::recovery::ROLLOUT_TOLERANCE;
 use lws_model::{Cause, Group, Lws, Pod, Timers, recovery};
 use lws_policies::capacity::{
-    CapacityDemand, FailedRevision, GroupRequests, NonServingGroup, Shortages, completes,
-    selects_no_node,
+    CapacityDemand, GroupRequests, NonServingGroup, Priority, RevisionRecord, Shortages, completes,
+    is_down, priority, selects_no_node,
 };
 use lws_resources::stored_revisions::{by_key, restore};
 
@@ -21,12 +20,13 @@ use lws_resources::stored_revisions::{by_key, restore};
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct NonServingGroups {
     groups: Vec<RetirementCandidate>,
-    /// The revisions that are failing while nothing serves.
-    failed: BTreeMap<String, FailedRevision>,
+    /// Whether a revision is failing, and no copy of the model serves.
+    pub(super) is_down: bool,
     /// Whether the groups of a revision that has never been available lack capacity, and [a
     /// template selects no node](selects_no_node).
     pub(crate) selects_no_node: bool,
-    /// Whether `failed` has the revision of every leader, and of their StatefulSet or Deployment.
+    /// Whether the revisions of all leaders, and of their StatefulSet or Deployment, have caused an
+    /// [outage](Priority::Outage).
     have_all_failed: bool,
     /// The capacity that the groups of the current revision wait for.
     demand: CapacityDemand,
@@ -44,7 +44,9 @@ struct RetirementCandidate {
     /// because of a bad image, and its leader is not Ready.
     cannot_serve: bool,
     is_loading: bool,
-    failing_since: Option<Timestamp>,
+    record: RevisionRecord,
+    /// Whether the group's revision has caused an [outage](Priority::Outage).
+    has_failed: bool,
 }
 
 impl RetirementCandidate {
@@ -55,6 +57,19 @@ impl RetirementCandidate {
     fn may_recover(&self, timers: &Timers) -> bool {
         let group = &self.members;
         timers.is_before(recovery::rollout_deadline(&group.leader, &group.workers))
+    }
+
+    /// Returns whether the group is not expected to serve. If its revision has served, a container
+    /// that cannot start gets a minute, and a crashing group every load that it begins.
+    fn is_down_for_good(&self, timers: &Timers) -> bool {
+        if !self.record.has_served {
+            self.cannot_serve
+        } else if self.cannot_serve {
+            let since = self.record.failing_since;
+            since.is_some_and(|it| timers.has_expired(it, ROLLOUT_TOLERANCE))
+        } else {
+            !self.is_loading && self.has_failed
+        }
     }
 }
 
@@ -81,26 +96,28 @@ impl NonServingGroups {
         let revision = workload.map_or("", |it| it.label(label::REVISION));
         let mut waiting = Vec::from_iter(&shortages.groups);
         waiting.retain(|it| it.members.leader.meta.label(label::REVISION) == revision);
-        let failed = BTreeMap::from_iter(lws.status.failing_revisions.iter().filter_map(|it| {
-            let failed = FailedRevision::observe(lws, &it.revision, cache)?;
-            Some((it.revision.clone(), failed))
-        }));
+        let is_down = !lws.status.failing_revisions.is_empty() && is_down(lws, cache);
+        let record = |key: &str| RevisionRecord::of(lws, key, []);
+        let has_failed = |key: &str| {
+            priority(record(key), RevisionRecord::default(), is_down) == Priority::Outage
+        };
         let leaders = || cache.leaders_of(lws.key());
-        let has_failed = |leader: &Pod| failed.contains_key(leader.meta.label(label::REVISION));
         let groups = Vec::from_iter(leaders().filter_map(|leader| {
             if !cache.is_member(lws, leader) {
                 return None;
             }
+            let key = leader.meta.label(label::REVISION);
             // A crashing group is nearly always loading, so its capacity must change hands while it
             // terminates or its successor waits.
             let (members, cannot_serve) = match NonServingGroup::of(leader, lws, cache) {
                 Some(group) => (group.members, group.cannot_serve && !leader.ready),
-                None if has_failed(leader) => (cache.group(leader), false),
+                None if has_failed(key) => (cache.group(leader), false),
                 None => return None,
             };
             Some(RetirementCandidate {
                 is_loading: members.is_loading(lws),
-                failing_since: lws.failing_since(leader.meta.label(label::REVISION)),
+                record: record(key),
+                has_failed: has_failed(key),
                 members,
                 cannot_serve,
             })
@@ -111,7 +128,8 @@ impl NonServingGroups {
             selects_no_node: !waiting.is_empty()
                 && !lws.was_ever_available(revision)
                 && selects_no_node(lws, cache),
-            have_all_failed: failed.contains_key(revision) && leaders().all(|it| has_failed(it)),
+            have_all_failed: has_failed(revision)
+                && leaders().all(|it| has_failed(it.meta.label(label::REVISION))),
             demand: if groups.iter().all(|it| it.revision() == revision) {
                 CapacityDemand::default()
             } else {
@@ -122,26 +140,7 @@ impl NonServingGroups {
                 .is_some_and(|old| GroupRequests::of(&lws.spec).exceeds(old)),
             requests,
             groups,
-            failed,
-        }
-    }
-
-    /// Returns the latest time at which a revision other than `revision` [failed](FailedRevision).
-    pub(crate) fn last_old_failure(&self, revision: &str) -> Option<Timestamp> {
-        let old = self.failed.iter().filter(|(key, _)| *key != revision);
-        old.map(|(_, it)| it.since).max()
-    }
-
-    /// Returns whether `group` is not expected to serve. If its revision has been available, a
-    /// container that cannot start gets a minute, and a crashing group every load that it begins.
-    fn is_down_for_good(&self, group: &RetirementCandidate, timers: &Timers) -> bool {
-        if !self.requests.contains_key(group.revision()) {
-            group.cannot_serve
-        } else if group.cannot_serve {
-            let since = group.failing_since;
-            since.is_some_and(|it| timers.has_expired(it, ROLLOUT_TOLERANCE))
-        } else {
-            !group.is_loading && self.failed.contains_key(group.revision())
+            is_down,
         }
     }
 
@@ -149,8 +148,8 @@ impl NonServingGroups {
     /// Omits those of a revision that was replaced before it served, if another one has served.
     pub(crate) fn recovering(&self, revision: &str, timers: &Timers) -> impl Iterator<Item = &Pod> {
         self.old(revision)
-            .filter(|it| self.requests.is_empty() || self.requests.contains_key(it.revision()))
-            .filter(|it| (it.is_loading || it.cannot_serve) && !self.is_down_for_good(it, timers))
+            .filter(|it| self.requests.is_empty() || it.record.has_served)
+            .filter(|it| (it.is_loading || it.cannot_serve) && !it.is_down_for_good(timers))
             .map(|it| &*it.members.leader)
     }
 
@@ -168,7 +167,7 @@ impl NonServingGroups {
         let mut groups = self.old(revision).filter(is_desired).peekable();
         // Between two starts, a crashing group may have no pods.
         (groups.peek().is_some() || self.have_all_failed)
-            && groups.all(|group| self.is_down_for_good(group, timers))
+            && groups.all(|group| group.is_down_for_good(timers))
     }
 
     /// Returns whether old groups with an unready leader exist, and all of them became unready so
@@ -199,8 +198,7 @@ impl NonServingGroups {
             rolled_back.contains(it.revision()) && !it.may_recover(timers)
         };
         let mut groups = Vec::from_iter(self.old(revision).filter(|it| {
-            self.demand.could_use(&it.members)
-                && (self.is_down_for_good(it, timers) || stays_down(it))
+            self.demand.could_use(&it.members) && (it.is_down_for_good(timers) || stays_down(it))
         }));
         // A revision that has been available may recover, so it keeps capacity that is too little
         // for a new group.
@@ -209,7 +207,7 @@ impl NonServingGroups {
             .iter()
             .filter_map(|it| Some((&it.members, self.requests.get(it.revision())?)));
         if !completes(&[&self.demand], &Vec::from_iter(holders)) {
-            groups.retain(|it| !self.requests.contains_key(it.revision()) || stays_down(it));
+            groups.retain(|it| !it.record.has_served || stays_down(it));
         }
         groups.into_iter().map(|it| &*it.members.leader).collect()
     }

@@ -7,7 +7,7 @@ use lws_fixtures::*;
 use lws_model::Lws;
 use serde_json::{Value, json};
 
-use crate::capacity::{NonServingGroup, follows_failure_of, has_unusable_role, unusable_roles};
+use crate::capacity::{NonServingGroup, has_unusable_role, unusable_roles};
 
 /// Caches the set `llm` and its children. Each patch applies to the names that start with its key.
 fn cluster(patches: &[(&str, Value)]) -> Cache {
@@ -136,18 +136,5 @@ fn loading_group_cannot_serve_only_if_another_role_is_unusable() {
         let group =
             NonServingGroup::if_unable_to_serve(&pod, set, &unusable_roles(set, &cache), &cache);
         assert_eq!(group.is_some(), expected, "{failing_role}");
-    }
-}
-
-#[test]
-fn rollback_follows_a_failure_only_if_the_abandoned_revision_is_failing() {
-    for (case, applied, status, expected) in [
-        ("undo", 99, failing(150), true),
-        ("nothing fails", 99, json!({}), false),
-        ("newer, but before the fault", 101, failing(150), false),
-    ] {
-        let target = lws("target").patch(created(applied)).build();
-        let left = lws("left").patch(created(100)).patch(status).build();
-        assert_eq!(follows_failure_of(&target, &left), expected, "{case}");
     }
 }
