@@ -9816,6 +9816,10 @@ spec:
                     items:
                       type: string
                     type: array
+                  held:
+                    description: Whether a pause, a partition or a canary keeps old
+                      groups from being replaced.
+                    type: boolean
                   overQuotaTime:
                     description: Time since which a LeaderWorkerSet has lacked quota,
                       or the ResourceClaim of a pod.
@@ -9842,8 +9846,8 @@ spec:
                     format: date-time
                     type: string
                   updateStartTime:
-                    description: Time since which a LeaderWorkerSet has had groups
-                      that its rollout must replace.
+                    description: Time since which the set has had groups that its
+                      rollout must replace.
                     format: date-time
                     type: string
                   writeFailure:
@@ -19517,6 +19521,10 @@ spec:
                     items:
                       type: string
                     type: array
+                  held:
+                    description: Whether a pause, a partition or a canary keeps old
+                      groups from being replaced.
+                    type: boolean
                   overQuotaTime:
                     description: Time since which a LeaderWorkerSet has lacked quota,
                       or the ResourceClaim of a pod.
@@ -19543,8 +19551,8 @@ spec:
                     format: date-time
                     type: string
                   updateStartTime:
-                    description: Time since which a LeaderWorkerSet has had groups
-                      that its rollout must replace.
+                    description: Time since which the set has had groups that its
+                      rollout must replace.
                     format: date-time
                     type: string
                   writeFailure:

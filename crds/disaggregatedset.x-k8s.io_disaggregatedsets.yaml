@@ -9589,6 +9589,9 @@ spec:
                     items:
                       type: string
                     type: array
+                  held:
+                    description: Whether a pause, a partition or a canary keeps old groups from being replaced.
+                    type: boolean
                   overQuotaTime:
                     description: >-
                       Time since which a LeaderWorkerSet has lacked quota, or the ResourceClaim of a
@@ -9617,7 +9620,7 @@ spec:
                     format: date-time
                     type: string
                   updateStartTime:
-                    description: Time since which a LeaderWorkerSet has had groups that its rollout must replace.
+                    description: Time since which the set has had groups that its rollout must replace.
                     format: date-time
                     type: string
                   writeFailure:

@@ -110,7 +110,7 @@ impl Progress {
                     // `Progressing` means a rollout only if LeaderWorkerSets of an old revision
                     // exist. Otherwise the set is being created, scaled or recovered, so time
                     // nothing.
-                    Some(_) if !snapshot.has_old_children() => {}
+                    Some(_) if !snapshot.ds.status.record.rollout().has_begun() => {}
                     // A rollout that exceeded `progressDeadlineSeconds` is not complete, so keep
                     // timing it.
                     None if find_true(conditions, "Stalled").is_some() => {}

@@ -21,6 +21,7 @@ pub mod placement;
 pub mod progress;
 pub mod record;
 pub mod rolescaler;
+pub mod rollout_state;
 pub mod rollout_strategy;
 pub mod scheduling;
 mod schema;

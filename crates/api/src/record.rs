@@ -5,6 +5,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::rollout_state::RolloutState;
+
 /// What the controller observed when it last wrote the status.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase", default)]
@@ -12,7 +14,10 @@ pub struct StatusRecord {
     /// Phase of the rollout.
     #[schemars(with = "String")]
     pub phase: RolloutPhase,
-    /// Time since which a LeaderWorkerSet has had groups that its rollout must replace.
+    /// Whether a pause, a partition or a canary keeps old groups from being replaced.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub held: bool,
+    /// Time since which the set has had groups that its rollout must replace.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub update_start_time: Option<Time>,
     /// Whether the desired groups are available.
@@ -79,6 +84,11 @@ impl StatusRecord {
     /// Returns whether no lws controller has recorded anything.
     pub fn is_unknown(&self) -> bool {
         self.phase == RolloutPhase::Unknown
+    }
+
+    /// Returns the state of the set's rollout.
+    pub fn rollout(&self) -> RolloutState {
+        RolloutState::new(self.is_updating() || self.held, self)
     }
 
     /// Returns whether groups remain to be replaced, even if the rollout is stalled.

@@ -120,6 +120,7 @@ impl Cache {
         for delta in deltas(&self.disaggregated_sets, change) {
             replace(&mut self.disaggregated_sets, &delta);
             self.track_ds_failures(&delta, &mut triggers);
+            self.trigger_for_rollout(&delta, &mut triggers);
             triggers.add_for_ds(&delta);
         }
         self.track_role_policies(&mut triggers);

@@ -28,6 +28,7 @@ mod pods;
 mod predicates;
 mod ready_workers;
 mod role_scope;
+mod rollouts;
 mod scheduling;
 mod stuck;
 mod triggers;
@@ -43,7 +44,7 @@ use std::sync::Arc;
 
 use lws_api::failure::RecentFailure;
 use lws_api::leaderworkerset::GroupIdentity;
-use lws_api::names::{ds_label, label};
+use lws_api::names::label;
 use lws_model::state::Restart;
 use lws_model::{
     Deployment, Ds, Group, GroupView, Health, IgnoredContainers, Kind, Lws, Meta, Node, ObjectKey,
@@ -405,15 +406,6 @@ impl Cache {
             .siblings_of(lws)
             .filter(|other| other.meta.controller_ref.is_some() && other.key() != lws.key());
         std::iter::once(lws).chain(others.map(Arc::as_ref))
-    }
-
-    /// Returns whether `lws` or its DisaggregatedSet has old groups or children to replace, even if
-    /// the rollout is stopped.
-    pub fn is_rolling_out(&self, lws: &Lws) -> bool {
-        let revision = lws.meta.label(ds_label::REVISION);
-        self.peers_of(lws).any(|peer| {
-            peer.status.record.is_updating() || peer.meta.label(ds_label::REVISION) != revision
-        })
     }
 
     /// Returns the ControllerRevisions labeled with the name of a DisaggregatedSet.

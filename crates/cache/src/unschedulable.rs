@@ -41,7 +41,7 @@ impl Cache {
     pub fn reclaims_capacity(&self, lws: &Lws) -> bool {
         reclaims::deadline(lws).is_some()
             && (lws.spec.capacity_policy.is_some()
-                || (self.is_rolling_out(lws)
+                || (self.rollout(lws).has_begun()
                     && self.peers_of(lws).any(Lws::starts_new_groups_first)))
     }
 

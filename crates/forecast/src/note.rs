@@ -2,6 +2,7 @@
 
 use lws_api::extensions::added_fields;
 use lws_api::leaderworkerset::PodTerminationPolicy;
+use lws_api::rollout_state::RolloutState;
 use lws_model::json::{list_at, raw};
 use serde::Serialize;
 use serde_json::Value;
@@ -89,7 +90,7 @@ pub(crate) fn list(
     if !set.subject.is_applied && !capacities.of_missing_groups.fits(true) {
         notes.push(Note::GroupsDoNotFit);
     }
-    if set.is_rolling_out() {
+    if set.rollout() != RolloutState::Idle {
         notes.push(Note::RolloutInProgress);
     } else if set.is_replacing_group() {
         notes.push(Note::SurgeEvictionInProgress);

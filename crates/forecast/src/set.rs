@@ -13,11 +13,12 @@ use lws_api::disaggregatedset::{DisaggregatedSet, PlacementType};
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::{annotation, ds_label, label};
 use lws_api::record::{RolloutPhase, StatusRecord};
+use lws_api::rollout_state::RolloutState;
 use lws_disaggregatedset::slice::SlicePacing;
 use lws_disaggregatedset::targets::{self, ScalingUnit};
 use lws_model::json::{list_at, raw};
 use lws_model::numbers::{count, unsigned};
-use lws_model::{Ds, Kind, Lws, Service, state};
+use lws_model::{Ds, Kind, Lws, Service};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -120,7 +121,6 @@ pub(crate) struct Set<'a> {
     pub has_partition: bool,
     /// What the controller last observed. Empty for a manifest.
     record: StatusRecord,
-    is_paused: bool,
     /// The parsed `overrides` annotation, if the set has one.
     pub overrides: Option<Value>,
     /// The copies of the model that serve now. Each is one revision of one slice, and lists the
@@ -195,7 +195,6 @@ impl<'a> Set<'a> {
             return Err(NoForecast::Child);
         }
         let has_partition = lws.spec.partition() > 0;
-        let is_paused = state::is_lws_paused(&lws.meta);
         let mut unit = Unit::new(lws.spec, groups(pods), subject.is_applied);
         unit.is_queued |= !label_of(subject.object, KUEUE_QUEUE).is_empty();
         Ok(Self {
@@ -212,7 +211,6 @@ impl<'a> Set<'a> {
             slice_topology: None,
             has_partition,
             record: lws.status.record,
-            is_paused,
             overrides: overrides::keys(subject.kind, subject.object),
         })
     }
@@ -279,7 +277,6 @@ impl<'a> Set<'a> {
             slice_topology: is_confined.then(|| topology.to_owned()),
             has_partition: ds.spec.active_canary().is_some(),
             record: ds.status.record.clone(),
-            is_paused: state::is_ds_paused(&ds.meta),
             overrides: overrides::keys(subject.kind, subject.object),
         })
     }
@@ -309,8 +306,12 @@ impl<'a> Set<'a> {
         (unit.replicas * self.slices).saturating_sub(ready.into())
     }
 
-    /// Returns whether the stored set has a rollout that has not finished, or waits to begin one.
-    pub fn is_rolling_out(&self) -> bool {
+    /// Returns the state of the stored set's rollout. Its pods count too, because another
+    /// controller, or one that is not running, keeps no record.
+    pub fn rollout(&self) -> RolloutState {
+        if !self.subject.is_applied {
+            return RolloutState::Idle;
+        }
         let key = if self.subject.kind == Kind::DisaggregatedSet {
             ds_label::REVISION
         } else {
@@ -325,23 +326,18 @@ impl<'a> Set<'a> {
             .units
             .iter()
             .any(|unit| u64::from(count(unit.groups.iter())) > unit.replicas * self.slices);
-        self.subject.is_applied
-            && (revisions.len() > 1
-                || (has_surge_groups && !self.has_surge_eviction())
-                || self.record.is_updating()
-                || self.record.phase == RolloutPhase::Waiting)
+        let has_old_groups = self.record.rollout().has_begun()
+            || revisions.len() > 1
+            || (has_surge_groups && !self.has_surge_eviction());
+        RolloutState::new(has_old_groups, &self.record)
     }
 
-    /// Returns whether a rollout is replacing groups: it is not paused, stalled, rejected or held
-    /// by `partition`.
+    /// Returns whether a rollout is replacing groups. It may go on beside an exhausted group.
     pub fn has_active_rollout(&self) -> bool {
-        let is_stopped = self.is_paused
-            || matches!(
-                self.record.phase,
-                RolloutPhase::DeadlineExceeded | RolloutPhase::Rejected
-            )
-            || (self.has_partition && self.record.available);
-        self.is_rolling_out() && !is_stopped
+        match self.rollout() {
+            RolloutState::Stopped => self.record.phase == RolloutPhase::Exhausted,
+            state => state.is_active(),
+        }
     }
 
     /// Returns whether an eviction already waits for its replacement, or a returning group already

@@ -54,6 +54,8 @@ pub struct Observations<'a> {
     pub awaits_surge_eviction: bool,
     /// Whether old groups remain to be replaced.
     pub is_updating: bool,
+    /// Whether a pause, a `partition` or a canary keeps old groups from being replaced.
+    pub is_held: bool,
     /// Whether the set is available.
     pub is_available: bool,
     /// Whether an eviction has a surge group.
@@ -78,6 +80,8 @@ impl Observations<'_> {
         };
         StatusRecord {
             phase,
+            held: self.is_held,
+            update_start_time: since(self.is_updating, stored.update_start_time.as_ref(), now),
             available: self.is_available,
             availability_time,
             surge_eviction: self.has_surge_eviction,

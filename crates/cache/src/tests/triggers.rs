@@ -560,3 +560,19 @@ fn changed_replacement_enqueues_only_the_sets_that_depend_on_it() {
         assert_eq!(triggers.lws.contains(&key("x")), expected, "{case}");
     }
 }
+
+#[test]
+fn held_rollout_triggers_the_children_that_replace_evicted_groups() {
+    let ds = |held: bool| {
+        let record =
+            json!({"phase": "Updating", "updateStartTime": at(0).to_string(), "held": held});
+        let ds = lws_fixtures::disaggregated_set("ds").version(u32::from(held) + 1);
+        ds.status(json!({"record": record}))
+    };
+    let child = |name| lws(name).label(lws_api::names::ds_label::NAME, "ds");
+    let mut cache = Cache::default();
+    cache.put(child("x").spec(json!({"disruptionPolicy": {"waitForReplacementSeconds": 60}})));
+    cache.put(child("y"));
+    cache.put(ds(false));
+    assert_eq!(Vec::from_iter(cache.put(ds(true)).lws), [key("x")]);
+}

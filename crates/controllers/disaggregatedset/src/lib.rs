@@ -27,8 +27,8 @@
 //! 7. `planner/window.rs`: the proportion between the roles.
 //! 8. `planner/rename.rs`: the pairing of removed roles with added ones.
 //!
-//! `slice/concurrency.rs` decides which slices stop their rollout, and `planner/stopped.rs` scales
-//! those slices. `canary.rs` reports a canary that stops a rollout.
+//! `rollout.rs` says whether the rollout is held. `slice/concurrency.rs` decides which slices stop,
+//! and `planner/stopped.rs` scales those slices. `canary.rs` reports a canary that holds a rollout.
 //!
 //! `sub_roles/` and `scale_delay.rs` matter only for roles that have sub-roles.
 
@@ -45,6 +45,7 @@ pub mod readiness;
 mod reconcile;
 mod replicas;
 pub mod revision;
+mod rollout;
 mod scale_delay;
 pub mod scalers;
 mod services;

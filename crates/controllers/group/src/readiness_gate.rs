@@ -50,7 +50,7 @@ pub(super) fn assess<'a>(
         // During a rollout, do not mark a failed group as ready. The Deployment would count it as
         // available and remove another group, although this one is about to be recreated.
         // Test: `gate_of_a_failed_group_stays_closed_during_a_rollout`.
-        let is_rolling = group.lws.status.record.is_updating();
+        let is_rolling = group.lws.status.record.rollout().has_begun();
         if is_rolling && leader.is_hash() && leader.has_failed_group() {
             return None;
         }

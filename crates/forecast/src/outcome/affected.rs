@@ -1,6 +1,7 @@
 //! Predicts the outcome of a drain, a crash or a lost node for one role.
 
 use lws_api::leaderworkerset::GroupIdentity;
+use lws_api::rollout_state::RolloutState;
 use lws_model::json::{list_at, str_at};
 use lws_policies::disruption::budget_spec::min_available;
 use serde_json::Value;
@@ -145,7 +146,7 @@ impl<'a> AffectedUnit<'a> {
         // A stopped rollout may release the nodes of its broken groups.
         let fits = self.unit.has_uniform_groups() && self.capacity.surge_group.fits(assumed);
         // A surge group is replaced by its index, whose volume may be tied to a drained node.
-        (self.set.is_rolling_out() && !fits)
+        (self.set.rollout() != RolloutState::Idle && !fits)
             || (self.set.has_surge_eviction() && self.needs_local_volume())
     }
 

@@ -273,11 +273,8 @@ fn drain_gets_a_surge_group_unless_a_rollout_is_active() {
     let rolling = |kind, reason| status(&[("UpdateInProgress", "r"), (kind, reason)]);
     let partition = "spec: {rolloutStrategy: {rollingUpdateConfiguration: {partition: 1}}}";
     let smaller = "spec: {leaderWorkerTemplate: {size: 1}}";
-    let at_partition = format!("{partition}, status: {{state: Available}}");
-    let paused = format!(
-        "metadata: {{annotations: {{{}: 'true'}}}}",
-        annotation::PAUSED
-    );
+    let at_partition = format!("{partition}, status: {{record: {{phase: Idle, held: true}}}}");
+    let paused = "status: {record: {phase: Updating, held: true}}";
     let paused_and_smaller = format!("{paused}, {smaller}");
     for (conditions, patch, free, expected) in [
         (rolling("Progressing", "r"), "", 2, MayBeDown),
@@ -289,7 +286,7 @@ fn drain_gets_a_surge_group_unless_a_rollout_is_active() {
             MayBeDown,
         ),
         (rolling("Available", "r"), &at_partition, 2, Serves),
-        (rolling("Paused", "r"), &paused, 2, Serves),
+        (rolling("Paused", "r"), paused, 2, Serves),
         (
             rolling("Stalled", "ProgressDeadlineExceeded"),
             "",
@@ -297,7 +294,7 @@ fn drain_gets_a_surge_group_unless_a_rollout_is_active() {
             Serves,
         ),
         (rolling("Stalled", "TemplateRejected"), "", 2, Serves),
-        (rolling("Paused", "r"), &paused, 1, MayBeDown),
+        (rolling("Paused", "r"), paused, 1, MayBeDown),
         (rolling("Paused", "r"), &paused_and_smaller, 1, MayBeDown),
     ] {
         let fixture = Fixture::lws(WAIT).with_nodes(free, "");

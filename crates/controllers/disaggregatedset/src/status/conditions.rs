@@ -139,6 +139,7 @@ impl DsHealth {
             stalled: self.stalled.as_ref(),
             awaits_surge_eviction: snapshot.awaits_surge_eviction(timers) && !snapshot.is_paused(),
             is_updating: snapshot.has_old_children(),
+            is_held: snapshot.is_paused(),
             is_available: self.pending.is_none(),
             has_surge_eviction: snapshot
                 .children
@@ -327,17 +328,15 @@ fn pending(
             "{desired} desired, {total} total, {ready} ready, {updated} updated"
         ))
     })?;
-    let reason = if snapshot.is_paused() {
-        ROLLOUT_PAUSED
+    let (reason, state) = if snapshot.is_paused() {
+        (ROLLOUT_PAUSED, "The rollout is paused at")
     } else {
-        "RolloutInProgress"
+        ("RolloutInProgress", "Waiting for")
     };
+    let groups = waiting_for(&awaited_groups(snapshot));
     Some(ConditionDetail::new(
         reason,
-        format!(
-            "Waiting for {roles}{}",
-            waiting_for(&awaited_groups(snapshot))
-        ),
+        format!("{state} {roles}{groups}"),
     ))
 }
 

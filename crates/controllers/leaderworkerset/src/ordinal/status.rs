@@ -31,7 +31,9 @@ pub(crate) fn summarize_groups(
     replicas: i32,
 ) -> StatusSummary {
     let counts = GroupCounts::new(groups, limits);
+    let is_kept = |it: &OrdinalGroup| it.index < limits.user_partition && !it.has_updated_leader;
     StatusSummary {
+        is_at_partition: !counts.is_rolling() && groups.iter().any(is_kept),
         replicas,
         ready: int32(counts.ready),
         available: int32(counts.available),

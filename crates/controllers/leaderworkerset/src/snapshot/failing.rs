@@ -3,14 +3,14 @@
 //! The result is stored in `status.failingRevisions`, because deleting a group also deletes the pod
 //! statuses that show the failure. An entry stays until a group gets past the point of failure.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use lws_api::capacity::MAX_EVER_AVAILABLE_REVISIONS;
 use lws_api::failure::{FailingRevision, MAX_RECENT_FAILURES, RecentFailure};
-use lws_api::names::{ds_label, label};
+use lws_api::names::label;
 use lws_cache::Cache;
 use lws_model::recovery::ROLLOUT_TOLERANCE;
 use lws_model::state::recent_failures::describe;
@@ -60,7 +60,7 @@ impl StartEvidence {
         }
         let ignored = IgnoredContainers::of_set(lws);
         let mut revisions: BTreeMap<String, Evidence> = BTreeMap::new();
-        let is_at_rest = has_one_revision(lws, cache);
+        let is_rollout = cache.rollout(lws).has_begun();
         for leader in cache.leaders_of(lws.key()) {
             let group = cache.group(leader);
             let view = group.view();
@@ -74,7 +74,7 @@ impl StartEvidence {
                 // start until it is gone. Skip a terminating Hash group, whose replacement already
                 // exists and is counted instead.
                 evidence.unready += 1;
-                if is_at_rest && lacks_nodes(&group, lws, cache) {
+                if !is_rollout && lacks_nodes(&group, lws, cache) {
                     evidence.without_nodes += 1;
                 }
                 if view.is_active() {
@@ -281,14 +281,4 @@ fn is_failed_start(failure: &RecentFailure) -> bool {
 fn lacks_nodes(group: &Group, lws: &Lws, cache: &Cache) -> bool {
     Shortage::of(group, lws, cache).is_some()
         || group.pods().any(|pod| cache.lost_node_of(pod).is_some())
-}
-
-/// Returns whether no rollout is under way: all groups of `lws` share one revision, and so do all
-/// children of its DisaggregatedSet.
-fn has_one_revision(lws: &Lws, cache: &Cache) -> bool {
-    let leaders = cache.leaders_of(lws.key());
-    let keys: BTreeSet<&str> = leaders.map(|it| it.meta.label(label::REVISION)).collect();
-    let own = lws.meta.label(ds_label::REVISION);
-    let mut children = cache.peers_of(lws);
-    keys.len() <= 1 && children.all(|child| child.meta.label(ds_label::REVISION) == own)
 }

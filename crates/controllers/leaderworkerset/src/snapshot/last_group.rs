@@ -152,15 +152,14 @@ fn kept_replicas(lws: &Lws, leaders: &[&Arc<Pod>], cache: &Cache) -> Option<Kept
     }
 }
 
-/// Returns whether the model needs the groups of `lws`. While a DisaggregatedSet has several
-/// revisions, it needs them only if their revision alone serves.
+/// Returns whether the model needs the groups of `lws`. During the rollout of a DisaggregatedSet, it
+/// needs them only if their revision alone serves.
 // Test: `scale_down_during_a_rollout_of_roles`.
 fn is_needed_to_serve(lws: &Lws, cache: &Cache) -> bool {
-    let revision = lws.meta.label(ds_label::REVISION);
-    let is_other = |it: &Lws| it.meta.label(ds_label::REVISION) != revision;
-    if !cache.peers_of(lws).any(is_other) {
+    if lws.meta.ds_key().is_none() || !cache.rollout(lws).has_begun() {
         return true;
     }
+    let revision = lws.meta.label(ds_label::REVISION);
     let serving = serving_copies(lws, cache);
     serving.contains(&copy_of(lws)) && serving.iter().all(|(_, it)| *it == revision)
 }

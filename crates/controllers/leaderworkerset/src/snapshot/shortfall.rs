@@ -2,13 +2,15 @@
 
 use std::sync::Arc;
 
+use lws_api::rollout_state::RolloutState;
 use lws_cache::Cache;
 use lws_model::{Lws, Pod, StatefulSet};
 
 /// The pods that a LeaderWorkerSet (LWS) lacks.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Shortfall {
-    /// Whether the LWS or its DisaggregatedSet is in a rollout, or has Ordinal surge groups.
+    /// Whether the LWS or its DisaggregatedSet is in a rollout that is not held, or has Ordinal
+    /// surge groups.
     pub(crate) is_rolling: bool,
     /// Whether the leader StatefulSet or Deployment has yet to create a leader.
     pub(crate) lacks_leaders: bool,
@@ -32,8 +34,10 @@ impl Shortfall {
             }
         }
         Self {
-            is_rolling: cache.is_rolling_out(lws)
-                || cache.peers_of(lws).any(|peer| has_surge(peer, cache)),
+            is_rolling: matches!(
+                cache.rollout(lws),
+                RolloutState::Running | RolloutState::Stopped
+            ) || cache.peers_of(lws).any(|peer| has_surge(peer, cache)),
             lacks_leaders: cache.lacks_leaders(lws),
             incomplete_groups,
         }

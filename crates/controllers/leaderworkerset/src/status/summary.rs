@@ -29,6 +29,8 @@ pub(crate) struct StatusSummary {
     pub is_degraded: bool,
     /// Whether the user has paused the rollouts of the set.
     pub is_paused: bool,
+    /// Whether only the groups below the user's `partition` have an old revision.
+    pub is_at_partition: bool,
     /// Whether the rollout has not begun, because it waits until a group that is being evicted has
     /// been replaced.
     pub awaits_surge_eviction: bool,

@@ -105,17 +105,18 @@ pub(crate) fn build_status(
 /// Returns the next `status.record`.
 fn record(lws: &Lws, summary: &StatusSummary, now: Timestamp) -> StatusRecord {
     let stored = &lws.status.record;
+    let is_updating = summary.conditions.contains(&UPDATING);
     let observed = Observations {
         stalled: summary.stalled.as_ref(),
         awaits_surge_eviction: summary.awaits_surge_eviction,
-        is_updating: summary.conditions.contains(&UPDATING),
+        is_updating,
+        is_held: summary.is_at_partition || (summary.is_paused && is_updating),
         is_available: summary.conditions.contains(&AVAILABLE),
         has_surge_eviction: summary.surge_eviction.is_some(),
     };
     let write_failure = summary.failure.as_ref().map(write_failure);
     let lacks_quota = summary.exceeds_quota || write_failure == Some(WriteFailure::ClaimMissing);
     StatusRecord {
-        update_start_time: since(observed.is_updating, stored.update_start_time.as_ref(), now),
         write_failure,
         over_quota_time: since(lacks_quota, stored.over_quota_time.as_ref(), now),
         ..observed.record(stored, now)

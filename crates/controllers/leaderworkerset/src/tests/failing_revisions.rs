@@ -241,15 +241,19 @@ fn groups_that_were_ready_before_the_fault_end_it_once_no_other_group_can_start(
         assert_eq!(is_failing, expected, "{ready} {conditions} {groups}");
     }
     // The set has two replicas, of which one is ready.
-    for (groups, expected) in [
-        ("new:ready@5 new:unschedulable", false),
-        ("new:ready@5 new:leaving", true),
-        ("new:ready@5", true),
+    let rolling = json!({"phase": "Updating", "updateStartTime": at(0).to_string()});
+    for (groups, record, expected) in [
+        ("new:ready@5 new:unschedulable", json!({}), false),
+        ("new:ready@5 new:leaving", json!({}), true),
+        ("new:ready@5", json!({}), true),
         // A rollout may have taken the nodes of the group that failed.
-        ("new:ready@5 new:unschedulable other:loading", true),
+        ("new:ready@5 new:unschedulable other:loading", rolling, true),
     ] {
         let set = set(json!([entry("new", "CrashLoop", 10)])).replicas(2);
-        let snapshot = observed(set.status(json!({"readyReplicas": 1})), groups);
+        let snapshot = observed(
+            set.status(json!({"readyReplicas": 1, "record": record})),
+            groups,
+        );
         assert_eq!(is_new_failing(&snapshot, 30), expected, "{groups}");
     }
 }

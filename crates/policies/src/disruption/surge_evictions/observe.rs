@@ -6,7 +6,6 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{ds_label, label};
-use lws_api::record::RolloutPhase;
 use lws_cache::{Cache, RoleScope};
 use lws_model::numbers::{count, unsigned};
 use lws_model::{Group, Lws, Pod, Service, state};
@@ -54,7 +53,10 @@ impl SurgeEvictions {
         if is_marked {
             let mut peers = competing_peers(lws, cache).into_iter();
             observed.lacks_nodes = peers.any(|set| lacks_nodes(set, cache));
-            observed.is_parent_rolling = is_parent_rolling(lws, cache);
+            // A revision with a role that cannot serve replaces nothing.
+            // Test: `role_gets_a_surge_group_unless_its_slice_is_being_replaced`.
+            let rollout = cache.slice_rollout(lws, |it| !has_unusable_role(it, cache));
+            observed.is_parent_rolling = rollout.is_active();
             observed.last_rollout_step = last_rollout_step(lws, cache);
             observed.depends_on_surge_group = max_unavailable(lws, cache) == 0;
             observed.overcommitted_role = overcommitted_role(lws, cache);
@@ -214,25 +216,4 @@ fn last_rollout_step(lws: &Lws, cache: &Cache) -> Option<Timestamp> {
             .filter_map(|leader| cache.group(leader).placed_at())
     });
     steps.max()
-}
-
-/// Returns whether a DisaggregatedSet is replacing the slice of `lws`, or waits to begin. A rollout
-/// that is stopped, or whose new revision has a role that cannot serve, replaces nothing.
-// Test: `role_gets_a_surge_group_unless_its_slice_is_being_replaced`.
-fn is_parent_rolling(lws: &Lws, cache: &Cache) -> bool {
-    let Some((ds, _)) = RoleScope::of(lws, cache).role else {
-        return false;
-    };
-    let phase = ds.status.record.phase;
-    if phase == RolloutPhase::Waiting {
-        return true;
-    }
-    let revision = lws.meta.label(ds_label::REVISION);
-    !state::is_ds_paused(&ds.meta)
-        && !phase.is_stalled()
-        && slice_of(lws, cache).any(|peer| {
-            peer.spec.replicas() > 0
-                && peer.meta.label(ds_label::REVISION) != revision
-                && !has_unusable_role(peer, cache)
-        })
 }

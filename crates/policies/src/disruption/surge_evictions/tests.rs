@@ -3,12 +3,12 @@
 mod order;
 mod progress;
 
-use lws_api::names::{annotation, ds_annotation, ds_label};
+use lws_api::names::{annotation, ds_label};
 use lws_cache::Cache;
 use lws_fixtures::evictions::{cluster, scheduled, store, with_surge_eviction};
 use lws_fixtures::{
-    Builder, CacheExt, NOW, annotated, at, demo, disaggregated_set, key, leader, lws,
-    parse_conditions, secs, worker, worker_sts,
+    Builder, CacheExt, NOW, at, demo, disaggregated_set, key, leader, lws, parse_conditions, secs,
+    worker, worker_sts,
 };
 use lws_model::Lws;
 use lws_model::numbers::unsigned;
@@ -193,7 +193,7 @@ fn role_gets_a_surge_group_unless_its_slice_is_being_replaced() {
             .label(ds_label::SLICE, slice)
             .controlled_by("DisaggregatedSet", "ds", "ds-uid")
     };
-    let paused = || annotated(ds_annotation::PAUSED, "true");
+    let paused = || json!({"status": {"record": {"phase": "Updating", "held": true}}});
     for (ds, revision, slice, replicas, is_rolling) in [
         (json!({}), "b", 0, 1, true),
         (json!({}), "b", 1, 1, false),

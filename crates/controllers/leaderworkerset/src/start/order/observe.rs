@@ -158,14 +158,15 @@ impl RolloutScope {
     /// Describes the rollout of the DisaggregatedSet slice that `child` belongs to. Returns `None`
     /// without a rollout, or if `child` is not of the new revision.
     fn of_slice(child: &Lws, cache: &Cache) -> Option<Self> {
+        let rollout = cache.slice_rollout(child, |it| !it.meta.is_terminating());
+        if !rollout.has_begun() || !has_target_revision(child, cache) {
+            return None;
+        }
         let shares = |key, other: &Lws| other.meta.label(key) == child.meta.label(key);
         let (new, old): (Vec<&Lws>, Vec<&Lws>) = cache
             .peers_of(child)
             .filter(|peer| shares(ds_label::SLICE, peer) && !peer.meta.is_terminating())
             .partition(|peer| shares(ds_label::REVISION, peer));
-        if old.iter().all(|peer| peer.spec.replicas() == 0) || !has_target_revision(child, cache) {
-            return None;
-        }
         let other_roles = new.iter().filter(|peer| !shares(ds_label::ROLE, peer));
         Some(Self {
             freed: freed_by_role(child, &old, cache),
