@@ -2,8 +2,8 @@
 //!
 //! After the deletion, the garbage collector deletes the workers, and the leader's StatefulSet or
 //! ReplicaSet creates a new leader. [`Removal`] lists the reasons, and its method `rule` defines
-//! how each one is carried out. A new reason needs a variant here, and the place that decides on
-//! it.
+//! how each one is carried out. [`check()`] decides whether it may be. A new reason needs a variant
+//! here, and the place that decides on it.
 //!
 //! A leader can also be deleted in these ways, which never count as a restart:
 //!
@@ -14,6 +14,7 @@
 //! The deletions have no common limit. In a rollout, Kubernetes deletes most groups, and the groups
 //! that lws deletes to free nodes do not serve.
 
+mod check;
 #[cfg(test)]
 mod tests;
 
@@ -33,6 +34,8 @@ use lws_plan::{
     Subresource,
 };
 use strum::IntoEnumIterator;
+
+pub use self::check::{Protection, Purpose, check, may_take_capacity};
 
 /// A reason to delete a leader pod. Only `PodFailed` can count against `maxGroupRestarts`.
 /// `group::verdict` makes the decision, unless the variant names another module.
@@ -367,12 +370,15 @@ impl Removal<'_> {
         steps.collect()
     }
 
-    /// Builds the deletion of each leader, to be run after the [guards](Self::guards). `seconds`
-    /// overrides the grace period of the pod spec.
+    /// Builds the deletion of each leader that [`check()`] allows, to be run after the
+    /// [guards](Self::guards). `seconds` overrides the grace period of the pod spec.
     pub fn deletions(&self, lws: &Lws, leaders: &[&Pod], seconds: Option<u32>) -> Vec<Step> {
         let rule = self.rule();
         let mut steps = Vec::new();
-        for leader in leaders {
+        for leader in leaders
+            .iter()
+            .filter(|it| check(self.purpose(), it).is_ok())
+        {
             let intent = rule.deletion.intent(leader, seconds);
             let step = Step::new(rule.reason, intent).counted_as(rule.counted_as);
             let event = self.event(lws, leader).map(|event| event.related(*leader));
@@ -382,6 +388,17 @@ impl Removal<'_> {
             );
         }
         steps
+    }
+
+    fn purpose(&self) -> Purpose<'static> {
+        match self {
+            Self::BlocksRollout(_)
+            | Self::ScaledDown(_)
+            | Self::QuotaNeeded
+            | Self::Unreachable(..)
+            | Self::WorkerStsHeldByFinalizer => Purpose::Requested,
+            _ => Purpose::Automatic,
+        }
     }
 
     /// Returns the pod failure to report for this removal, if any.

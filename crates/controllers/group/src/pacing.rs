@@ -18,6 +18,7 @@ use lws_api::names::label;
 use lws_cache::{Cache, RoleScope};
 use lws_model::{FailureKind, GroupView, IgnoredContainers, Lws, ObjectKey, Pod, state};
 use lws_plan::RecordedFailure;
+use lws_policies::removal::{Purpose, check};
 use lws_resources::stored_revisions::{by_key, restore};
 
 /// If all groups of a set miss a deadline together, their recreations are spread over about this
@@ -58,7 +59,8 @@ impl PacingSnapshot {
         cache: &Cache,
     ) -> Option<Self> {
         let policy = lws.spec.failure_policy.as_ref()?;
-        if leader.containers_ready && workers.iter().all(|pod| pod.containers_ready) {
+        let is_ready = leader.containers_ready && workers.iter().all(|pod| pod.containers_ready);
+        if is_ready || check(Purpose::Automatic, leader).is_err() {
             return None;
         }
         let was_ready = state::was_ready(&leader.meta);
@@ -179,6 +181,7 @@ fn candidates<'a>(
             || RecordedFailure::read(leader).is_some();
         !is_leaving
             && leader.is_bound()
+            && check(Purpose::Automatic, leader).is_ok()
             && state::was_ready(&leader.meta) == was_ready
             && cache.is_member(lws, leader)
     })

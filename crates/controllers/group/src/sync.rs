@@ -24,9 +24,8 @@ pub(super) struct GroupSync<'a> {
     /// The [`UnreadyRecord`] annotation that the leader should have. It stores the start time of
     /// the current startup or unready deadline.
     unready: Option<UnreadyRecord>,
-    /// Whether a pod has failed, but `RecreateGroupAfterStart` keeps the group until all its pods
-    /// have started.
-    has_postponed_failure: bool,
+    /// The event that says why the group is kept although a pod has failed.
+    event: Option<Event>,
 }
 
 /// An annotation that later failure detection relies on, and that is not stored yet.
@@ -48,7 +47,7 @@ pub(super) fn assess<'a>(
     group: &GroupContext<'a>,
     children: GroupChildren<'a>,
     unready: Option<UnreadyRecord>,
-    has_postponed_failure: bool,
+    event: Option<Event>,
 ) -> GroupSync<'a> {
     let gates = match children.workers {
         // If this reconcile writes the Service or a PodGroup, leave the readiness gates to the next
@@ -74,7 +73,7 @@ pub(super) fn assess<'a>(
         record,
         completes_startup: completes_startup(group),
         unready,
-        has_postponed_failure,
+        event,
     }
 }
 
@@ -140,9 +139,7 @@ impl GroupSync<'_> {
     /// Adds the writes, events and errors for these changes to `plan`.
     pub(super) fn emit(self, group: &GroupContext<'_>, now: Timestamp, plan: &mut Plan) {
         let leader = group.leader;
-        if self.has_postponed_failure {
-            plan.events.extend(unschedulable_member(group));
-        }
+        plan.events.extend(self.event);
         self.children.emit(group, plan);
         if let Some(gates) = self.gates {
             plan.steps.extend(gates.steps(now));
@@ -198,7 +195,7 @@ fn record_ignored(group: &GroupContext<'_>, pod: &Pod, restart: &Restart) -> Ste
 
 /// Returns a warning if an unschedulable pod keeps a failed group from being recreated under
 /// `RecreateGroupAfterStart`.
-fn unschedulable_member(group: &GroupContext<'_>) -> Option<Event> {
+pub(super) fn unschedulable_member(group: &GroupContext<'_>) -> Option<Event> {
     let pod = group.members().find(|pod| pod.is_unschedulable())?;
     let note = format!(
         "Group {} is not recreated until all its pods have started, and pod {} is unschedulable",

@@ -11,7 +11,7 @@ use lws_model::{
     FOREGROUND_FINALIZER, FailureKind, Group, Lws, Pod, StatefulSet, Timers, Uid, state,
 };
 use lws_plan::{PlanError, Reason, RecordedFailure};
-use lws_policies::removal::{ReclaimPurpose, Removal, UnscheduledPart};
+use lws_policies::removal::{ReclaimPurpose, Removal, UnscheduledPart, may_take_capacity};
 use lws_resources::affinity::colocation_topology;
 
 use super::children::{self, Workers};
@@ -327,7 +327,8 @@ fn assess_scheduling<'a>(
         timers.requeue(RECHECK_INTERVAL);
     }
     let unready = sync::unready_record(&group, delayed_since, timers.now);
-    let sync = sync::assess(&group, children, unready, detection.postponed);
+    let event = sync::unschedulable_member(&group).filter(|_| detection.postponed);
+    let sync = sync::assess(&group, children, unready, event);
     GroupVerdict::Keep(group, Box::new(sync))
 }
 
@@ -341,8 +342,8 @@ fn due_reclaim<'a>(group: &GroupContext<'a>, now: Timestamp) -> Option<Removal<'
     let pods = group.snapshot.pods_with_index.iter();
     let workers = pods.filter(|pod| group.has_worker(pod)).cloned().collect();
     let members = Group::of_pods(group.lws, group.leader.clone(), workers);
-    if !members.is_reclaimable(group.lws) {
-        if !group.snapshot.cannot_serve || !members.may_be_reclaimed(group.lws) {
+    if !(members.holds_unused_capacity(group.lws) && may_take_capacity(group.lws, &members, true)) {
+        if !group.snapshot.cannot_serve {
             return None;
         }
         return Some(Removal::ReclaimNonServing {

@@ -33,7 +33,7 @@ pub(super) fn replacements(
         max_surge: context.limits.max_surge,
         surge_groups,
     };
-    set.advance(set.pair(rollout, timers), queue, timers)
+    set.advance(context.lws, set.pair(rollout, timers), queue, timers)
 }
 
 /// Returns how many replicas the leader StatefulSet needs in order to run all replacements.

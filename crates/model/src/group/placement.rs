@@ -137,9 +137,9 @@ impl Group {
         self.pods().any(Pod::is_bound) && self.pods().any(lacks_node)
     }
 
-    /// Returns whether lws may delete this partially scheduled group, so that other groups can use
+    /// Returns whether the group is partially scheduled, and deleting it would let other groups use
     /// its nodes or quota.
-    pub fn is_reclaimable(&self, lws: &Lws) -> bool {
+    pub fn holds_unused_capacity(&self, lws: &Lws) -> bool {
         let can_help = match self.placement(lws) {
             Placement::OverQuota => true,
             // Do not delete a gang to free its nodes, because the gang scheduler assigns those.
@@ -149,15 +149,7 @@ impl Group {
             Placement::Unschedulable => !self.is_gang(lws),
             _ => false,
         };
-        can_help && self.is_partially_scheduled(lws) && self.may_be_reclaimed(lws)
-    }
-
-    /// Returns whether the capacity controller may choose this group of `lws`. Only a
-    /// `capacityPolicy` allows deleting a group that [may answer](Self::may_answer) requests.
-    // Test: `ready_leader_of_a_revision_that_has_served_is_reclaimed_only_under_a_policy`.
-    pub fn may_be_reclaimed(&self, lws: &Lws) -> bool {
-        (!self.may_answer(lws) || lws.spec.capacity_policy.is_some())
-            && self.may_be_recreated_for_capacity()
+        can_help && self.is_partially_scheduled(lws)
     }
 
     /// Returns whether the leader is Ready, and so may be answering requests. That is ruled out if
@@ -170,20 +162,5 @@ impl Group {
     /// Returns whether this group of `lws` is scheduled as a gang.
     pub fn is_gang(&self, lws: &Lws) -> bool {
         lws.spec.scheduling.is_some() || self.pods().any(|pod| pod.gang().is_some())
-    }
-
-    /// Returns whether lws may recreate the group to free its nodes or quota. All of these must
-    /// hold:
-    /// - The leader has a controller that will recreate it.
-    /// - No pod is terminating or has exited, and no restart backoff is running. Recreating a
-    ///   failed group here would bypass `restartBackoff` and `maxGroupRestarts`.
-    /// - No pod has the scheduling gate of another program, such as Kueue.
-    pub fn may_be_recreated_for_capacity(&self) -> bool {
-        let is_leaving = |pod: &Pod| pod.meta.is_terminating() || pod.is_terminal();
-        self.leader.meta.controller_ref.is_some()
-            && !self.leader.is_recreate_pending()
-            && !self
-                .pods()
-                .any(|pod| is_leaving(pod) || pod.has_foreign_gate())
     }
 }

@@ -16,13 +16,14 @@ use super::{
     Amounts, CapacityDemand, GroupRequests, Lack, NonServingGroup, Priority, RevisionRecord,
     Shortage, Shortages, has_served, is_down, is_stalled, priority, unusable_roles,
 };
+use crate::removal::may_take_capacity;
 
 /// A group that lacks nodes or quota.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PendingGroup {
     /// The pods of the group, and what they lack.
     pub shortage: Shortage,
-    /// Whether the group is partially scheduled, and lws [may recreate it](Group::is_reclaimable)
+    /// Whether the group is partially scheduled, and lws [may recreate it](may_take_capacity)
     /// to free its capacity for other groups.
     pub is_reclaimable: bool,
     /// The leader's revision, if it is cached.
@@ -111,7 +112,8 @@ pub fn pending_groups(lws: &Lws, shortages: &Shortages, cache: &Cache) -> Vec<Pe
             let revision = members.leader.meta.label(label::REVISION);
             let domain = domain(lws, members, cache).filter(|_| shortage.lacks(Lack::Nodes));
             PendingGroup {
-                is_reclaimable: members.is_reclaimable(lws),
+                is_reclaimable: members.holds_unused_capacity(lws)
+                    && may_take_capacity(lws, members, true),
                 revision: by_key(&revisions, &lws.meta.uid, revision).cloned(),
                 domain,
                 shortage: shortage.clone(),
@@ -139,8 +141,7 @@ pub fn reclaimable(lws: &Lws, cache: &Cache) -> Vec<(Group, Arc<str>)> {
     let holders = cache
         .leaders_of(lws.key())
         .filter(|leader| cache.is_member(lws, leader))
-        .filter_map(|leader| NonServingGroup::if_unable_to_serve(leader, lws, &unusable, cache))
-        .filter(|group| group.members.may_be_reclaimed(lws));
+        .filter_map(|leader| NonServingGroup::if_unable_to_serve(leader, lws, &unusable, cache));
     let holders = Vec::from_iter(holders);
     if holders.is_empty() {
         return Vec::new();

@@ -14,6 +14,7 @@ use lws_model::{Group, Lws, Pod};
 
 use super::stable::{is_stalled, required_roles};
 use super::{GroupRequests, Lack, Pool, Shortage, UnscheduledRole};
+use crate::removal::may_take_capacity;
 
 /// Returns whether an unready group cannot serve, as opposed to still loading its model.
 // Test: `only_a_group_that_cannot_start_or_was_never_available_cannot_serve`.
@@ -103,9 +104,9 @@ impl NonServingGroup {
         })
     }
 
-    /// Returns the group of `leader` if it occupies capacity and cannot serve. Even a ready group
-    /// cannot serve if its revision has [`unusable`](super::unusable_roles) roles. A loading group
-    /// may make its own role usable, so only another role counts against it.
+    /// Returns the group of `leader` if it occupies capacity, cannot serve, and lws may delete it.
+    /// Even a ready group cannot serve if its revision has [`unusable`](super::unusable_roles)
+    /// roles. A loading group may make its own role usable, so only another role counts against it.
     pub fn if_unable_to_serve(
         leader: &Arc<Pod>,
         lws: &Lws,
@@ -114,6 +115,11 @@ impl NonServingGroup {
     ) -> Option<Self> {
         let members = cache.group(leader);
         let lacks_role = |role: &&Lws| role.key() != lws.key() || !members.is_loading(lws);
+        let is_needed = lws.was_ever_available(leader.meta.label(label::REVISION))
+            && !unusable.iter().any(lacks_role);
+        if !may_take_capacity(lws, &members, is_needed) {
+            return None;
+        }
         // Check all pods, because a worker can have a node while its leader has none.
         // Test: `surge_group_keeps_the_nodes_reclaimed_from_a_new_revision`.
         if unusable.iter().any(lacks_role) && members.pods().any(Pod::is_bound) {

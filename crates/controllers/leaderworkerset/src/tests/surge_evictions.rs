@@ -37,7 +37,7 @@ fn decided(set: &Lws, cache: &Cache, now: Timestamp) -> Replacements {
         surge_groups: 0,
     };
     let pairs = observed.pair(rollout, &timers);
-    observed.advance(pairs, &Queue::observe(set, cache), &timers)
+    observed.advance(set, pairs, &Queue::observe(set, cache), &timers)
 }
 
 /// Like [`cluster`], but after the controller has stored its decision.

@@ -132,6 +132,7 @@ fn loading_group_cannot_serve_only_if_another_role_is_unusable() {
     for (failing_role, expected) in [("new-prefill", false), ("new-decode", true)] {
         let cache = cluster(&[(failing_role, failing(150))]);
         let (set, pod) = (new_prefill(&cache), leader("new-prefill", 0).size(1));
+        let pod = pod.controlled_by("StatefulSet", "new-prefill", "sts");
         let pod = pod.revision("v1").on_node("a").unready().shared();
         let group =
             NonServingGroup::if_unable_to_serve(&pod, set, &unusable_roles(set, &cache), &cache);

@@ -6,11 +6,12 @@ use std::collections::BTreeMap;
 use jiff::SignedDuration;
 use lws_model::Timers;
 use lws_model::state::replacements::{Cause, Milestone, Replacement, State};
-use lws_model::{Group, Placement};
+use lws_model::{Group, Lws, Placement};
 
 use super::pairing::Pair;
 use super::queue::{Queue, after, changed_at, settled};
 use super::{EvictionGroup, SurgeEvictions};
+use crate::removal::may_take_capacity;
 
 /// The longest time between two attempts of a returning index that does not fit.
 const MAX_RETRY_DELAY: SignedDuration = SignedDuration::from_hours(1);
@@ -29,8 +30,14 @@ pub struct Replacements {
 }
 
 impl SurgeEvictions {
-    /// Updates the state of each pair.
-    pub fn advance(&self, pairs: Vec<Pair>, queue: &Queue, timers: &Timers) -> Replacements {
+    /// Updates the state of each pair of `lws`.
+    pub fn advance(
+        &self,
+        lws: &Lws,
+        pairs: Vec<Pair>,
+        queue: &Queue,
+        timers: &Timers,
+    ) -> Replacements {
         let mut next = Replacements::default();
         for Pair { mut entry, refused } in pairs {
             let previous = entry.state;
@@ -54,7 +61,7 @@ impl SurgeEvictions {
                     if entry.state != State::Starting {
                         next.gated.insert(extra.name().to_owned(), entry.state);
                     }
-                } else if may_release(&entry, extra) {
+                } else if may_release(&entry, extra, self, lws, timers) {
                     next.releases
                         .extend(release(&mut entry, extra, self, queue, timers));
                 }
@@ -201,12 +208,22 @@ impl SurgeEvictions {
 
 /// Returns whether an extra group occupies or requests nodes that it may have to release. A
 /// replacement keeps its nodes once it is scheduled, but a returning index only once it serves.
-fn may_release(entry: &Replacement, extra: &EvictionGroup) -> bool {
+fn may_release(
+    entry: &Replacement,
+    extra: &EvictionGroup,
+    set: &SurgeEvictions,
+    lws: &Lws,
+    timers: &Timers,
+) -> bool {
     let is_starting =
         extra.is_unschedulable() || (extra.is_placed() && extra.available_at.is_none());
     (extra.is_partially_scheduled || (entry.is_returning() && is_starting))
         && extra.newly_unready_until.is_none()
-        && extra.group.may_be_recreated_for_capacity()
+        && may_take_capacity(
+            lws,
+            extra,
+            !set.groups.iter().any(|it| it.may_serve(timers)),
+        )
 }
 
 /// Decides whether an extra group releases its nodes. The decision is stored first, and the group

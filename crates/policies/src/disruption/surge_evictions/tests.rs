@@ -35,6 +35,7 @@ fn decided_in(phase: RolloutRestriction, set: &Lws, cache: &Cache, now: Timestam
         surge_groups: 0,
     };
     observed.advance(
+        set,
         observed.pair(rollout, &Timers::new(now)),
         &Queue::observe(set, cache),
         &Timers::new(now),
