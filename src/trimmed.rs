@@ -1,6 +1,5 @@
 //! Reduces each object of a response to its cached form before the next one is decoded.
 
-use std::borrow::Cow;
 use std::marker::PhantomData;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -43,28 +42,7 @@ where
 }
 
 impl<K: Resource, T, U> Resource for Trimmed<K, T, U> {
-    type DynamicType = K::DynamicType;
-    type Scope = K::Scope;
-
-    fn kind(dynamic: &K::DynamicType) -> Cow<'_, str> {
-        K::kind(dynamic)
-    }
-
-    fn group(dynamic: &K::DynamicType) -> Cow<'_, str> {
-        K::group(dynamic)
-    }
-
-    fn version(dynamic: &K::DynamicType) -> Cow<'_, str> {
-        K::version(dynamic)
-    }
-
-    fn plural(dynamic: &K::DynamicType) -> Cow<'_, str> {
-        K::plural(dynamic)
-    }
-
-    fn metadata_api() -> bool {
-        K::metadata_api()
-    }
+    lws_model::same_kind_as!(K);
 
     fn meta(&self) -> &ObjectMeta {
         &self.metadata

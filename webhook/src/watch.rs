@@ -5,8 +5,8 @@ use std::fmt::Debug;
 use futures::{Stream, StreamExt as _};
 use kube::Api;
 use kube::runtime::watcher::{self, Event, watcher};
+use lws_runtime::watch::with_backoff;
 use lws_runtime::{WATCH_TIMEOUT_SECONDS, api_status, error_chain};
-use lws_watch::with_backoff;
 use serde::de::DeserializeOwned;
 
 /// Lists and watches one kind, retrying with backoff. An error that repeats is logged once.

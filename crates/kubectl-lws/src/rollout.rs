@@ -554,7 +554,7 @@ where
     if done.is_some() || !watch {
         return Ok(done);
     }
-    let changes = lws_watch::with_backoff(watch_object(api, &name.name))
+    let changes = lws_runtime::watch::with_backoff(watch_object(api, &name.name))
         .map_ok(|found| found.map(|found| found.object));
     follow_changes(changes, name, first, observe)
         .await

@@ -33,7 +33,7 @@ pub fn objects<K>(api: Api<K>, config: watcher::Config, description: String) -> 
 where
     K: Resource + Clone + Debug + DeserializeOwned + Send + 'static,
 {
-    lws_watch::with_backoff(watcher(api, config))
+    lws_runtime::watch::with_backoff(watcher(api, config))
         .filter_map(move |event| {
             ready(match event {
                 // Report the initial list as a single change, once it is complete.

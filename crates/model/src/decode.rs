@@ -12,7 +12,6 @@
 
 mod oversized;
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -134,29 +133,38 @@ where
     }
 }
 
+/// Implements the items of [`Resource`] that name the kind, for a wrapper of that kind. kube's
+/// derive macro does not support generic types.
+#[macro_export]
+macro_rules! same_kind_as {
+    ($kind:ident) => {
+        type DynamicType = $kind::DynamicType;
+        type Scope = $kind::Scope;
+
+        fn kind(dynamic: &$kind::DynamicType) -> std::borrow::Cow<'_, str> {
+            $kind::kind(dynamic)
+        }
+
+        fn group(dynamic: &$kind::DynamicType) -> std::borrow::Cow<'_, str> {
+            $kind::group(dynamic)
+        }
+
+        fn version(dynamic: &$kind::DynamicType) -> std::borrow::Cow<'_, str> {
+            $kind::version(dynamic)
+        }
+
+        fn plural(dynamic: &$kind::DynamicType) -> std::borrow::Cow<'_, str> {
+            $kind::plural(dynamic)
+        }
+
+        fn metadata_api() -> bool {
+            $kind::metadata_api()
+        }
+    };
+}
+
 impl<K: Resource, U> Resource for Lenient<K, U> {
-    type DynamicType = K::DynamicType;
-    type Scope = K::Scope;
-
-    fn kind(dynamic: &K::DynamicType) -> Cow<'_, str> {
-        K::kind(dynamic)
-    }
-
-    fn group(dynamic: &K::DynamicType) -> Cow<'_, str> {
-        K::group(dynamic)
-    }
-
-    fn version(dynamic: &K::DynamicType) -> Cow<'_, str> {
-        K::version(dynamic)
-    }
-
-    fn plural(dynamic: &K::DynamicType) -> Cow<'_, str> {
-        K::plural(dynamic)
-    }
-
-    fn metadata_api() -> bool {
-        K::metadata_api()
-    }
+    same_kind_as!(K);
 
     fn meta(&self) -> &ObjectMeta {
         self.object.meta()

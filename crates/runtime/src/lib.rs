@@ -21,6 +21,8 @@ mod expectations;
 pub mod fair_queue;
 pub mod leader_election;
 mod reconcile;
+#[cfg(feature = "watch")]
+pub mod watch;
 pub mod workqueue;
 
 pub use driver::{COOLDOWN, Config, Controller, Dequeued, Runtime};

@@ -5,6 +5,8 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 use lws_api::names::annotation::CHANGE_CAUSE;
+use lws_api::names::ds_label;
+use lws_api::record::StatusRecord;
 use lws_model::{Kind, Meta, Revision, Uid};
 use lws_plan::{Intent, OnError, Reason, Step};
 use serde_json::json;
@@ -38,12 +40,19 @@ pub fn obsolete<'a>(
     revisions: &'a [Arc<Revision>],
     owner: &Uid,
     limit: Option<i32>,
-    has_finished: impl Fn(&Revision) -> bool,
+    record: &StatusRecord,
     in_use: impl Fn(&Revision) -> bool,
 ) -> Vec<&'a Revision> {
     let mut unused: Vec<_> = controlled_by(revisions, owner)
         .filter(|revision| !in_use(revision))
         .collect();
+    let has_finished = |revision: &Revision| {
+        let key = match revision.key() {
+            "" => revision.meta.label(ds_label::REVISION),
+            key => key,
+        };
+        record.finished_revisions.iter().any(|it| it == key)
+    };
     unused.sort_by_key(|revision| Reverse((has_finished(revision), revision.number)));
     let kept = usize::try_from(limit.unwrap_or(0)).unwrap_or(0);
     unused.into_iter().skip(kept).rev().collect()

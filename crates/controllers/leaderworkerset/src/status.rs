@@ -383,12 +383,11 @@ fn obsolete_revisions<'a>(
         .collect();
     in_use.insert(&status_input.revision_key);
     let limit = lws.spec.revision_history_limit;
-    let finished = &lws.status.record.finished_revisions;
     history::obsolete(
         &snapshot.revisions,
         &lws.meta.uid,
         limit,
-        |revision| finished.iter().any(|it| it == revision.key()),
+        &lws.status.record,
         |revision| in_use.contains(revision.key()),
     )
 }

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use lws_api::names::annotation::CHANGE_CAUSE;
-use lws_api::names::ds_label;
 use lws_model::{Kind, Meta, Revision, state};
 use lws_plan::batch::BATCH_SIZE;
 use lws_plan::ownership::{adopt, check_owner, controller_reference};
@@ -85,16 +84,11 @@ impl<'a> DsWrites<'a> {
             .filter(|entry| entry.is_in_use)
             .filter_map(|entry| Some(&entry.object.as_ref()?.meta.key))
             .collect();
-        let finished = &ds.status.record.finished_revisions;
         obsolete(
             &self.snapshot.revisions,
             &ds.meta.uid,
             ds.spec.effective_history_limit(),
-            |revision| {
-                finished
-                    .iter()
-                    .any(|it| it == revision.meta.label(ds_label::REVISION))
-            },
+            &ds.status.record,
             |revision| in_use.contains(&revision.meta.key),
         )
     }

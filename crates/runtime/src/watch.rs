@@ -1,4 +1,5 @@
-//! Slows down a watch that keeps failing.
+//! Slows down a watch that keeps failing. This module needs a clock, so the feature `watch` keeps it
+//! out of the simulator.
 
 use std::time::Duration;
 
@@ -6,7 +7,8 @@ use futures::{Stream, StreamExt as _};
 use kube::runtime::WatchStreamExt as _;
 use kube::runtime::utils::Backoff;
 use kube::runtime::watcher::{self, DefaultBackoff};
-use lws_runtime::api_status;
+
+use crate::api_status;
 
 /// The longest `Retry-After` that a watch obeys.
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(60);
