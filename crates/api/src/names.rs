@@ -150,6 +150,8 @@ pub mod annotation {
     /// `true`, set by the user on a leader: recreates a group that was stopped by
     /// `maxGroupRestarts` or a `FailGroup` rule.
     pub const RECOVER: &str = "leaderworkerset.sigs.k8s.io/recover";
+    /// `true`, set by the user on a leader: keeps its group as it is, for inspection.
+    pub const FREEZE: &str = "leaderworkerset.sigs.k8s.io/freeze";
     /// On the leader of a failed group that waits for its `restartBackoff`: the time at which lws
     /// decided to recreate the group.
     pub const GROUP_RECREATE_PENDING: &str = "leaderworkerset.sigs.k8s.io/group-recreate-pending";

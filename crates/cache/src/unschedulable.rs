@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use lws_api::names::{ds_label, label};
-use lws_model::state::reclaims;
+use lws_model::state::{self, reclaims};
 use lws_model::{Lws, Pod};
 
 use super::change::Delta;
@@ -156,6 +156,7 @@ struct PlacementView<'a> {
     unschedulable: bool,
     lacks_claim: bool,
     gated: bool,
+    frozen: bool,
     leaving: bool,
 }
 
@@ -168,6 +169,7 @@ fn placement(pod: &Pod) -> PlacementView<'_> {
         unschedulable: pod.is_unschedulable(),
         lacks_claim: pod.lacks_claim(),
         gated: !pod.gates.is_empty(),
+        frozen: state::is_frozen(&pod.meta),
         leaving: pod.meta.is_terminating() || pod.is_terminal() || pod.is_recreate_pending(),
     }
 }

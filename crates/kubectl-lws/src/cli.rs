@@ -10,7 +10,8 @@ use clap_complete::Shell;
 use crate::cluster::Connection;
 use crate::output::{self, Colors};
 use crate::{
-    completion, doctor, forecast, logs, preview, recover, rollout, status, validate, version,
+    completion, doctor, forecast, freeze, logs, preview, recover, rollout, status, validate,
+    version,
 };
 
 const EXAMPLES: &str = "Examples:
@@ -49,6 +50,10 @@ enum Command {
     Preview(preview::Arguments),
     /// Recreate groups that exhausted their restart limit.
     Recover(recover::Arguments),
+    /// Keep a group although it fails or hangs, to inspect it.
+    Freeze(freeze::Arguments),
+    /// Let lws recreate a frozen group again.
+    Unfreeze(freeze::Arguments),
     /// Validate manifests without a cluster.
     Validate(validate::Arguments),
     /// Check the installation in the cluster.
@@ -119,6 +124,8 @@ async fn execute(arguments: Arguments) -> Result<ExitCode> {
         Command::Rollout(command) => rollout::run(&connection, &command, colors).await,
         Command::Preview(arguments) => preview::run(&connection, &arguments, colors).await,
         Command::Recover(arguments) => recover::run(&connection, &arguments).await,
+        Command::Freeze(arguments) => freeze::run(&connection, &arguments, true).await,
+        Command::Unfreeze(arguments) => freeze::run(&connection, &arguments, false).await,
         Command::Validate(arguments) => validate::run(&arguments),
         Command::Doctor(arguments) => doctor::run(&connection, &arguments, colors).await,
         Command::Version(arguments) => version::run(&connection, &arguments).await,
@@ -169,6 +176,8 @@ mod tests {
             "kubectl-lws rollout undo llm --field-manager m",
             "kubectl-lws recover llm --field-manager m",
             "kubectl-lws recover llm 1",
+            "kubectl-lws freeze dset/llm 1 --role decode",
+            "kubectl-lws unfreeze llm 1",
             "kubectl-lws recover dset/llm 1 --role decode",
             "kubectl-lws logs dset/llm --role decode/long --since 1h30m",
             "kubectl-lws logs llm --since-time 2026-01-01T00:00:00+02:00",
@@ -203,6 +212,7 @@ mod tests {
             "kubectl-lws rollout undo llm --to-revision x",
             "kubectl-lws rollout restart --selector=",
             "kubectl-lws rollout restart llm --as=",
+            "kubectl-lws freeze llm",
             "kubectl-lws logs llm -f -p",
             "kubectl-lws logs llm --tail -2",
             "kubectl-lws recover dset/llm --role decode/long",

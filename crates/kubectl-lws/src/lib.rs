@@ -16,6 +16,7 @@ mod examples;
 #[cfg(test)]
 mod fixtures;
 mod forecast;
+mod freeze;
 mod kubeconfig;
 mod login;
 mod logs;

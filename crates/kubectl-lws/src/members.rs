@@ -1,17 +1,21 @@
-//! Finds the pods of a LeaderWorkerSet, of a DisaggregatedSet or of one of its roles.
+//! Finds the pods of a LeaderWorkerSet, of a DisaggregatedSet or of one of its roles, and
+//! annotates their leaders.
 
 use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, bail, ensure};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
+use kube::api::Patch;
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::{ds_label, label};
+use serde_json::json;
 
 use crate::cluster::{Cluster, Kind};
 use crate::names::ObjectName;
-use crate::objects;
+use crate::update::WriteOptions;
+use crate::{objects, output};
 
 /// Lists the pods of an object's groups that have the `role` and match the label selector `labels`.
 ///
@@ -49,6 +53,55 @@ pub async fn list(
             of_ds(&ds.object, &sets, pods, role)
         }
     }
+}
+
+/// Like [`list`], but lists only the leaders.
+pub async fn leaders(cluster: &Cluster, name: &ObjectName, role: Option<&str>) -> Result<Vec<Pod>> {
+    list(
+        cluster,
+        name,
+        role,
+        Some(&format!("{}=0", label::WORKER_INDEX)),
+    )
+    .await
+}
+
+/// Sets or removes an annotation of a leader, and prints that its group is now in the `state`. The
+/// patch includes the UID, so that it fails on a replacement pod with the same name.
+pub async fn annotate(
+    cluster: &Cluster,
+    leader: &Pod,
+    (key, value): (&str, Option<&str>),
+    write: &WriteOptions,
+    state: &str,
+) -> Result<()> {
+    let body = json!({"metadata": {"uid": leader.metadata.uid, "annotations": {key: value}}});
+    let pods = cluster.api::<Pod>();
+    pods.patch(
+        &leader.name_any(),
+        &write.patch_params(),
+        &Patch::Merge(body),
+    )
+    .await
+    .context("cannot annotate the leader pod")?;
+    let [index, set] =
+        [label::GROUP_INDEX, label::NAME].map(|it| objects::label_value(&leader.metadata, it));
+    output::print_line(&format!("group {index} of {set} is {state}"))?;
+    Ok(())
+}
+
+/// Returns the error for a `group` that matches these leaders. In a DisaggregatedSet, every role,
+/// slice and revision has its own group 0.
+pub fn ambiguous(group: &str, leaders: &[&Pod]) -> String {
+    format!(
+        "group {group} is ambiguous; name one of these leader pods instead: {}",
+        names(leaders)
+    )
+}
+
+/// Joins the names of `pods`.
+pub fn names(pods: &[&Pod]) -> String {
+    Vec::from_iter(pods.iter().copied().map(Pod::name_any)).join(", ")
 }
 
 /// Returns the values of `--role` that the spec defines: `ROLE` and `ROLE/SUB-ROLE`.

@@ -4,15 +4,14 @@
 
 use std::process::ExitCode;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
-use kube::api::Patch;
-use lws_api::names::label;
+use lws_api::names::annotation;
 use lws_model::{Meta, state};
-use serde_json::{Value, json};
 
 use crate::cluster::Connection;
+use crate::members::names;
 use crate::names::NameArg;
 use crate::update::WriteOptions;
 use crate::{members, objects, output};
@@ -59,8 +58,7 @@ pub async fn run(connection: &Connection, arguments: &Arguments) -> Result<ExitC
     } = arguments;
     let cluster = connection.connect().await?;
     let name = name.resolve(&cluster).await?;
-    let only_leaders = format!("{}=0", label::WORKER_INDEX);
-    let leaders = members::list(&cluster, &name, role.as_deref(), Some(&only_leaders)).await?;
+    let leaders = members::leaders(&cluster, &name, role.as_deref()).await?;
     let selected = select_leaders(&leaders, group.as_deref()).map_err(anyhow::Error::msg)?;
     if selected.is_empty() {
         let scope = match role {
@@ -69,17 +67,9 @@ pub async fn run(connection: &Connection, arguments: &Arguments) -> Result<ExitC
         };
         output::print_line(&format!("no group of {scope} needs recovery"))?;
     }
-    let pods = cluster.api::<Pod>();
     for leader in selected {
-        let patch = Patch::Merge(recovery_patch(leader));
-        pods.patch(&leader.name_any(), &write.patch_params(), &patch)
-            .await
-            .context("cannot annotate the leader pod")?;
-        output::print_line(&format!(
-            "group {} of {} is recovered",
-            objects::label_value(&leader.metadata, label::GROUP_INDEX),
-            objects::label_value(&leader.metadata, label::NAME)
-        ))?;
+        let request = (annotation::RECOVER, Some("true"));
+        members::annotate(&cluster, leader, request, write, "recovered").await?;
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -88,8 +78,7 @@ pub async fn run(connection: &Connection, arguments: &Arguments) -> Result<ExitC
 /// `group`.
 ///
 /// # Errors
-/// Fails unless `group` matches exactly one such group. An index can match several in a
-/// DisaggregatedSet, where every role, slice and revision has its own group 0.
+/// Fails unless `group` matches exactly one such group.
 pub fn select_leaders<'a>(leaders: &'a [Pod], group: Option<&str>) -> Result<Vec<&'a Pod>, String> {
     let is_exhausted = |leader: &&Pod| state::is_exhausted(&Meta::filtered(&leader.metadata));
     let Some(group) = group else {
@@ -110,27 +99,14 @@ pub fn select_leaders<'a>(leaders: &'a [Pod], group: Option<&str>) -> Result<Vec
             "no group {group} has exhausted its restart limit; their leader pods are {}",
             names(&others)
         )),
-        _ => Err(format!(
-            "group {group} is ambiguous; name one of these leader pods instead: {}",
-            names(&exhausted)
-        )),
+        _ => Err(members::ambiguous(group, &exhausted)),
     }
-}
-
-fn names(leaders: &[&Pod]) -> String {
-    Vec::from_iter(leaders.iter().copied().map(Pod::name_any)).join(", ")
-}
-
-/// Builds the patch that requests recovery. It includes the UID, so that it fails on a replacement
-/// pod with the same name.
-fn recovery_patch(leader: &Pod) -> Value {
-    let (key, value) = state::encode_recovery_request();
-    json!({"metadata": {"uid": leader.metadata.uid, "annotations": {key: value}}})
 }
 
 #[cfg(test)]
 mod tests {
-    use lws_api::names::annotation;
+    use lws_api::names::label;
+    use serde_json::json;
 
     use super::*;
 
@@ -199,12 +175,5 @@ mod tests {
                 Err(part) => assert!(selected.unwrap_err().contains(part), "{part}"),
             }
         }
-    }
-
-    #[test]
-    fn patch_has_a_uid_precondition() {
-        let expected =
-            json!({"metadata": {"uid": "u", "annotations": {annotation::RECOVER: "true"}}});
-        assert_eq!(recovery_patch(&leader("1", true)), expected);
     }
 }

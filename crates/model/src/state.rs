@@ -42,6 +42,7 @@
 //! | Leader | `group-restart-budget-exhausted` | [`is_exhausted`] | group | all, plugin | Assumes that the group may still restart |
 //! | Leader | `eviction-requested` | [`eviction_requested_at`] | webhook | LWS, DS, webhook | Starts a new wait for a replacement group at the next eviction request |
 //! | Leader | `recover` | [`is_recovery_requested`] | user, plugin | group | Does not recreate a group that has used up its restarts |
+//! | Leader | `freeze` | [`is_frozen`] | user, plugin | all, plugin | Recreates the group as usual |
 //! | Leader | `pod-deletion-cost` | `plan::scheduling_gate` | webhook, LWS, DS | LWS, DS | Leaves the deletion cost unchanged when it removes the scheduling gate |
 //! | Leader | `original-deletion-cost` | `disaggregatedset::sub_roles::saved_cost` | DS | DS | Has no previous deletion cost to restore after a sub-role's scale-down |
 //! | Leader workload | `replicas` | [`applied_replicas`] | LWS | LWS | Treats the set's previous `spec.replicas` as unknown |
@@ -107,8 +108,8 @@ pub use self::disaggregatedset::{
     initial_replicas, is_canary_baseline, is_ds_paused, max_unavailable, original_created,
 };
 pub use self::group::{
-    encode_eviction_request, encode_exhausted, encode_recovery_request, encode_recreate_pending,
-    encode_was_ready, eviction_requested_at, has_failure, is_exhausted, is_recovery_requested,
+    encode_eviction_request, encode_exhausted, encode_recreate_pending, encode_was_ready,
+    eviction_requested_at, has_failure, is_exhausted, is_frozen, is_recovery_requested,
     is_recreate_pending, is_requested_by_drain, raw_exhausted, recreate_pending_since, was_ready,
 };
 pub use self::ignored_restarts::IgnoredRestarts;

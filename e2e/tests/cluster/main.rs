@@ -72,6 +72,7 @@ mod features {
 mod operations {
     mod examples;
     mod fake_nodes;
+    mod freeze;
     mod helm_wait;
     mod least_privilege;
     mod metadata_protection;

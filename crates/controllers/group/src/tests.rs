@@ -5,6 +5,7 @@ mod failure_policy;
 mod failure_scenarios;
 mod failures;
 mod fixture;
+mod frozen;
 mod hash;
 mod held_by_finalizer;
 mod leader_exits;

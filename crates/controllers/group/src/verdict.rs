@@ -10,8 +10,11 @@ use lws_model::state::{RestartCounts, reclaims};
 use lws_model::{
     FOREGROUND_FINALIZER, FailureKind, Group, Lws, Pod, StatefulSet, Timers, Uid, state,
 };
+use lws_plan::events::Action;
 use lws_plan::{PlanError, Reason, RecordedFailure};
-use lws_policies::removal::{ReclaimPurpose, Removal, UnscheduledPart, may_take_capacity};
+use lws_policies::removal::{
+    Purpose, ReclaimPurpose, Removal, UnscheduledPart, check, may_take_capacity,
+};
 use lws_resources::affinity::colocation_topology;
 
 use super::children::{self, Workers};
@@ -189,7 +192,34 @@ pub(super) fn assess<'a>(snapshot: &'a GroupSnapshot, timers: &Timers) -> Assess
         timers.requeue(OWNERSHIP_INTERVAL);
         return GroupVerdict::Wait.keeping_tombstones();
     }
-    assess_live(group, timers)
+    let assessment = assess_live(group, timers);
+    match (check(Purpose::Automatic, leader), &assessment.verdict) {
+        (Ok(()), _) | (_, GroupVerdict::Keep(..) | GroupVerdict::Invalid(_)) => assessment,
+        // Keep the deleted pods, so that their failure counts once the group is unfrozen.
+        (Err(_), _) => {
+            assess_frozen(GroupContext::new(snapshot, lws, leader), timers).keeping_tombstones()
+        }
+    }
+}
+
+/// Keeps a frozen group that would otherwise be recreated, and reports that.
+// Test: `frozen_group_is_kept_and_its_failure_counts_once_it_is_unfrozen`.
+fn assess_frozen<'a>(group: GroupContext<'a>, timers: &Timers) -> GroupVerdict<'a> {
+    let group = match group.at_revision() {
+        Ok(group) => group,
+        Err(error) => return GroupVerdict::Invalid(vec![error]),
+    };
+    let (index, name) = (group.index(), &group.leader.key().name);
+    let note = format!("Group {index} is not recreated, because its leader pod {name} is frozen");
+    let event = group.event("GroupFrozen", Action::Update, note);
+    let unready = sync::unready_record(&group, None, timers.now);
+    let sync = sync::assess(
+        &group,
+        children::assess(&group, timers),
+        unready,
+        Some(event),
+    );
+    GroupVerdict::Keep(group, Box::new(sync))
 }
 
 /// Decides whether to recreate a group whose leader belongs to its set and is not terminating.

@@ -21,7 +21,7 @@ use lws_api::names::label;
 use lws_cache::Cache;
 use lws_gangs::GangSnapshot;
 use lws_model::Timers;
-use lws_model::state::reclaims;
+use lws_model::state::{self, reclaims};
 use lws_model::{
     CompactMap, Deployment, GroupView, Health, Kind, Lws, ObjectKey, Pod, ReplicaSet, Revision,
     Service, StatefulSet, Uid, VolumeClaim,
@@ -268,12 +268,13 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<LwsSnapshot> {
     // Leave out the workers of a leader that does not belong to this LWS. They would look like a
     // terminating group, and block a replacement forever.
     // Test: `groups_of_a_duplicate_block_no_leader`.
-    let is_listed = |pod: &&Arc<Pod>| {
-        cache.is_member(&lws, pod)
-            && cache
-                .leader_of(pod)
-                .is_none_or(|leader| cache.is_member(&lws, leader))
+    // A frozen leader that has exited would do the same.
+    // Test: `replacement_of_a_frozen_leader_that_has_exited_starts`.
+    let counts = |leader: &Arc<Pod>| {
+        cache.is_member(&lws, leader) && !(leader.is_terminal() && state::is_frozen(&leader.meta))
     };
+    let is_listed =
+        |pod: &&Arc<Pod>| cache.is_member(&lws, pod) && cache.leader_of(pod).is_none_or(counts);
     let needs_pods = gated.iter().any(|leader| leader.is_hash())
         || (lws.spec.group_identity() == GroupIdentity::Hash
             && leaderless(&leaders, cache.pods_of(key)).any(|pod| is_listed(&pod)));

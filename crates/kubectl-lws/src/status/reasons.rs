@@ -264,19 +264,25 @@ pub fn group(snapshot: &Snapshot, index: &str, pods: &[&Pod], size: usize) -> Ve
         return reasons;
     };
     let meta = &leader.meta;
-    if leader.is_exhausted() {
-        let name = snapshot.lws.name_any();
+    // A command is short and has a line of its own, so that it can be copied.
+    let command = |verb: &str| {
+        let (name, flags) = (snapshot.lws.name_any(), &snapshot.cluster_flags);
         let namespace = snapshot.lws.namespace().unwrap_or_default();
-        // The command is short and has a line of its own, so that it can be copied.
-        let index = shortened(index);
-        let flags = &snapshot.cluster_flags;
+        format!(
+            "kubectl lws {verb} {name} {} -n {namespace}{flags}",
+            shortened(index)
+        )
+    };
+    if leader.is_exhausted() {
         return vec![
             "restart limit exhausted; pods are kept for inspection".into(),
-            format!("to recreate it: kubectl lws recover {name} {index} -n {namespace}{flags}")
-                .into(),
+            format!("to recreate it: {}", command("recover")).into(),
         ];
     }
-    if leader.is_recreate_pending() {
+    if state::is_frozen(meta) && !meta.is_terminating() {
+        reasons.push("frozen; it is not recreated if it fails or hangs".into());
+        reasons.push(format!("to end that: {}", command("unfreeze")).into());
+    } else if leader.is_recreate_pending() {
         reasons.push("failed; will be recreated after the restart backoff".into());
     }
     if state::UnreadyRecord::read(meta).is_some_and(|record| record.is_delayed)

@@ -307,6 +307,9 @@ fn state(group: &Group) -> String {
     if group.is_exhausted {
         return "Exhausted".to_owned();
     }
+    if group.is_frozen {
+        return "Frozen".to_owned();
+    }
     match (group.backoff_seconds, group.ready >= group.size) {
         (Some(seconds), _) => format!("BackOff {seconds}s"),
         (None, true) => "Ready".to_owned(),

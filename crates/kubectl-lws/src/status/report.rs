@@ -133,6 +133,9 @@ pub struct Group {
     /// Whether lws has stopped recreating the group, because of `maxGroupRestarts` or a `FailGroup`
     /// rule.
     pub is_exhausted: bool,
+    /// Whether the user has frozen the group, so that lws does not recreate it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_frozen: bool,
     /// Seconds until the group is recreated.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backoff_seconds: Option<u64>,
@@ -412,6 +415,9 @@ fn group(
         .and_then(crate::objects::as_cached)
         .is_some_and(|it| it.is_gated());
     let is_explained = is_waiting && is_gated;
+    let is_frozen = meta
+        .as_ref()
+        .is_some_and(|it| state::is_frozen(it) && !it.is_terminating());
     Group {
         index: index.to_owned(),
         leader: leader.map(ResourceExt::name_any),
@@ -426,8 +432,11 @@ fn group(
         surge_eviction_role: surge_eviction_role(replacements, &name, is_regular),
         is_waiting,
         is_exhausted: meta.as_ref().is_some_and(state::is_exhausted),
-        backoff_seconds: leader.and_then(|leader| backoff(snapshot, leader, restarts)),
-        reasons: if ready < size && !is_explained {
+        is_frozen,
+        backoff_seconds: leader
+            .filter(|_| !is_frozen)
+            .and_then(|it| backoff(snapshot, it, restarts)),
+        reasons: if is_frozen || (ready < size && !is_explained) {
             reasons::group(snapshot, index, &pods, size)
         } else {
             Vec::new()

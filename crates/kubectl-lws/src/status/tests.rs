@@ -572,6 +572,22 @@ fn shows_restart_limit_and_backoff() {
 }
 
 #[test]
+fn shows_a_frozen_group_whether_or_not_it_is_ready() {
+    let frozen = json!({"metadata": {"annotations": {annotation::FREEZE: "true"}}});
+    let pending = json!({"metadata": {"annotations": {annotation::GROUP_RECREATE_PENDING: "now"}}});
+    for state in [json!({}), merged(pending, unready())] {
+        let mut snapshot = healthy();
+        snapshot.pods[0] = leader(merged(frozen.clone(), state));
+        assert_reason(&snapshot, "kubectl lws unfreeze llm 0 -n demo");
+        let text = tree(&report(&snapshot), true);
+        assert!(
+            text.contains("Frozen") && !text.contains("will be recreated"),
+            "{text}"
+        );
+    }
+}
+
+#[test]
 fn shows_old_revisions_and_missing_groups() {
     let mut snapshot = healthy();
     snapshot.stateful_sets[0].spec.replicas = Some(2);

@@ -71,10 +71,10 @@ pub fn is_recovery_requested(leader: &Meta) -> bool {
     leader.annotation(annotation::RECOVER) == "true"
 }
 
-/// Encodes the `recover` annotation, which asks lws to recreate a group that has used up its
-/// restarts.
-pub fn encode_recovery_request() -> Annotation {
-    (annotation::RECOVER, "true".to_owned())
+/// Returns whether the user has *frozen* the leader's group, to inspect it. The annotation has no
+/// effect on a group that is already exhausted.
+pub fn is_frozen(leader: &Meta) -> bool {
+    leader.annotation(annotation::FREEZE) == "true" && !is_exhausted(leader)
 }
 
 /// Returns the time since which an eviction has been waiting for a replacement of the leader's

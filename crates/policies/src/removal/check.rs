@@ -3,7 +3,7 @@
 //! Code that chooses a group asks here first, so that nothing waits for a removal that will not
 //! happen. [`Removal::deletions`](super::Removal::deletions) asks again for each leader.
 
-use lws_model::{Group, Lws, Pod};
+use lws_model::{Group, Lws, Pod, state};
 
 /// What a removal is for.
 #[derive(Clone, Copy, Debug)]
@@ -26,6 +26,8 @@ pub enum Purpose<'a> {
 /// Why a group must stay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protection {
+    /// The user has frozen the group, to inspect it.
+    Frozen,
     /// Something else decides on the group: it is stopping, waits for its restart backoff, or is in
     /// a queue such as Kueue's. Recreating it would bypass that, or `maxGroupRestarts`.
     Busy,
@@ -45,6 +47,9 @@ pub enum Protection {
 // Tests: `check_protects_a_group_according_to_the_purpose`,
 // `ready_leader_of_a_revision_that_has_served_is_reclaimed_only_under_a_policy`.
 pub fn check(purpose: Purpose<'_>, leader: &Pod) -> Result<(), Protection> {
+    if state::is_frozen(&leader.meta) && !matches!(purpose, Purpose::Requested) {
+        return Err(Protection::Frozen);
+    }
     let Purpose::Capacity {
         lws,
         group,
@@ -78,4 +83,74 @@ pub fn may_take_capacity(lws: &Lws, group: &Group, is_needed: bool) -> bool {
         is_needed,
     };
     check(purpose, &group.leader).is_ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use lws_api::names::annotation;
+    use lws_fixtures::{leader, lws};
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn check_protects_a_group_according_to_the_purpose() {
+        use Protection::{Busy, Frozen, LastServing, Loading, Unowned};
+
+        let lws = lws("a").spec(json!({"capacityPolicy": {}})).build();
+        let pending = || {
+            leader("a", 0)
+                .size(1)
+                .controlled_by("StatefulSet", "a", "sts")
+                .unready()
+        };
+        let serving = || pending().on_node("n").ready();
+        let frozen = pending().annotation(annotation::FREEZE, "true");
+        let exhausted = frozen
+            .clone()
+            .annotation(annotation::RESTART_BUDGET_EXHAUSTED, "true");
+        let in_backoff = pending().annotation(annotation::GROUP_RECREATE_PENDING, "now");
+        // The columns are: automatic, for capacity if not needed, and for capacity if needed.
+        for (case, pod, expected) in [
+            ("pending", pending(), [None; 3]),
+            (
+                "loading",
+                pending().on_node("n"),
+                [None, None, Some(Loading)],
+            ),
+            ("serving", serving(), [None, None, Some(LastServing)]),
+            ("backoff", in_backoff, [None, Some(Busy), Some(Busy)]),
+            (
+                "leaving",
+                pending().terminating(),
+                [None, Some(Busy), Some(Busy)],
+            ),
+            (
+                "orphan",
+                pending().orphaned(),
+                [None, Some(Unowned), Some(Unowned)],
+            ),
+            ("frozen", frozen, [Some(Frozen); 3]),
+            ("exhausted", exhausted, [None; 3]),
+            (
+                "other value",
+                pending().annotation(annotation::FREEZE, "True"),
+                [None; 3],
+            ),
+        ] {
+            let group = Group::of_pods(&lws, pod.shared(), Vec::new());
+            let capacity = |is_needed| Purpose::Capacity {
+                lws: &lws,
+                group: &group,
+                is_needed,
+            };
+            let purposes = [Purpose::Automatic, capacity(false), capacity(true)];
+            assert_eq!(
+                purposes.map(|it| check(it, &group.leader).err()),
+                expected,
+                "{case}"
+            );
+            assert_eq!(check(Purpose::Requested, &group.leader), Ok(()), "{case}");
+        }
+    }
 }

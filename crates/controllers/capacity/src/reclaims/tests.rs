@@ -219,6 +219,14 @@ fn ready_leader_of_a_revision_that_has_served_is_reclaimed_only_under_a_policy()
 }
 
 #[test]
+fn another_group_is_reclaimed_in_place_of_a_frozen_one() {
+    let mut namespace = Namespace::of(set("a"), &[2, 1, 1]);
+    let frozen = bound(member("a", 2, 0), START).annotation(annotation::FREEZE, "true");
+    assert!(!namespace.cache.put(frozen).capacity.is_empty());
+    assert_eq!(namespace.reconcile(START + 300), ["a-1"]);
+}
+
+#[test]
 fn group_that_occupies_least_is_reclaimed_with_hash_identity() {
     let mut namespace = Namespace::of(set("a").hash_identity(), &[1, 2]);
     // The leaders of such a set are named after their ReplicaSet.

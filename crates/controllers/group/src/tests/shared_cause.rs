@@ -267,7 +267,7 @@ fn starting_group_waits_only_for_an_earlier_one_that_the_deadline_can_recreate()
 }
 
 /// Builds groups that are all past their unready deadline.
-fn overdue(replicas: u32) -> Fixture {
+pub(super) fn overdue(replicas: u32) -> Fixture {
     let mut fixture = ready_groups(replicas, json!({"unreadyDeadlineSeconds": 10}));
     for index in 0..replicas {
         set_unready(&mut fixture, &format!("x-{index}"), &["c"]);
@@ -279,8 +279,9 @@ fn overdue(replicas: u32) -> Fixture {
 #[test]
 fn group_waits_only_for_an_earlier_one_that_the_deadline_can_recreate() {
     type Change = fn(&mut Fixture);
-    let changes: [(Change, bool); 4] = [
+    let changes: [(Change, bool); 5] = [
         (|_| {}, true),
+        (|it| it.annotate("x-0", annotation::FREEZE, "true"), false),
         (|it| set_unready(it, "x-0", &[]), false),
         (
             |it| {
