@@ -270,7 +270,7 @@ fn desired_status(
         .unreplaced_groups
         .clone_from(&status_input.unreplaced_groups);
     let conditions = &mut update.status.conditions;
-    health::set_conditions(conditions, summary, lws.meta.generation, timers.now);
+    health::set_conditions(conditions, snapshot, summary, timers.now);
     let rejection = template_check::warning(lws, &lws.status.conditions, conditions);
     let scheduling_event = match &status_input.scheduling {
         Some(input) => {

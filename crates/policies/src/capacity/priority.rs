@@ -133,26 +133,30 @@ mod tests {
         let (rollback, early, late) = (applied(5), applied(20), applied(30));
         let (unproven, healthy) = (applied(10), served(applied(10)));
         let broken = failing(healthy);
-        #[rustfmt::skip]
+        // The columns are: old, new, the result while the model serves, and while it is down.
         let rows = [
-            // old              new                     while serving   while down
-            (unproven,          late,                   OldNeverServed, OldNeverServed),
-            (failing(unproven), failing(late),          OldNeverServed, OldNeverServed),
-            (healthy,           late,                   Old,            Old),
-            (healthy,           served(rollback),       Old,            Old),
-            (healthy,           failing(late),          Fallback,       Fallback),
-            (healthy,           stalled(late),          Fallback,       Fallback),
-            (healthy,           failing(served(late)),  Old,            Old),
-            (healthy,           stalled(served(late)),  Old,            Old),
-            (broken,            early,                  Old,            Outage),
-            (broken,            stalled(early),         Fallback,       Outage),
-            (broken,            failing(early),         Fallback,       Fallback),
-            (broken,            late,                   Fix,            Outage),
-            (broken,            stalled(late),          Fix,            Outage),
-            (broken,            failing(late),          FailedFix,      FailedFix),
-            (broken,            rollback,               Fix,            Outage),
-            (broken,            failing(rollback),      FailedFix,      FailedFix),
-            (broken,            RevisionRecord::default(), Old,         Outage),
+            (unproven, late, OldNeverServed, OldNeverServed),
+            (
+                failing(unproven),
+                failing(late),
+                OldNeverServed,
+                OldNeverServed,
+            ),
+            (healthy, late, Old, Old),
+            (healthy, served(rollback), Old, Old),
+            (healthy, failing(late), Fallback, Fallback),
+            (healthy, stalled(late), Fallback, Fallback),
+            (healthy, failing(served(late)), Old, Old),
+            (healthy, stalled(served(late)), Old, Old),
+            (broken, early, Old, Outage),
+            (broken, stalled(early), Fallback, Outage),
+            (broken, failing(early), Fallback, Fallback),
+            (broken, late, Fix, Outage),
+            (broken, stalled(late), Fix, Outage),
+            (broken, failing(late), FailedFix, FailedFix),
+            (broken, rollback, Fix, Outage),
+            (broken, failing(rollback), FailedFix, FailedFix),
+            (broken, RevisionRecord::default(), Old, Outage),
         ];
         for (old, new, while_serving, while_down) in rows {
             let found = [false, true].map(|is_down| priority(old, new, is_down));

@@ -25,7 +25,7 @@ use lws_status::record::Stall;
 use lws_status::state::SetFacts;
 
 use super::causes::is_outdated;
-use super::unschedulable::ROLLOUT_WITHOUT_QUOTA;
+use super::unschedulable::quota_remedy;
 use crate::awaited_domain::AwaitedDomain;
 use crate::snapshot::{LwsSnapshot, ReportedWrite};
 use crate::status::summary::{AVAILABLE, PROGRESSING, StatusSummary, UPDATING};
@@ -222,14 +222,15 @@ fn exhausted(snapshot: &LwsSnapshot, revision_key: &str, desired: u32) -> Option
 /// Sets or removes `Paused`, `ReplicaFailure`, `QuotaExceeded`, `Stalled` and `Reconciling`.
 pub(super) fn set_conditions(
     conditions: &mut Vec<Condition>,
+    snapshot: &LwsSnapshot,
     summary: &StatusSummary,
-    generation: i64,
     now: Timestamp,
 ) {
+    let generation = snapshot.lws.meta.generation;
     let quota = if summary.exceeds_quota {
         let mut message = "A ResourceQuota rejects a pod or another object of the set".to_owned();
         if summary.conditions.contains(&UPDATING) {
-            message.push_str(&format!(". {ROLLOUT_WITHOUT_QUOTA}"));
+            message.push_str(&format!(". {}", quota_remedy(snapshot)));
         }
         Some(ConditionDetail::new(QUOTA_EXCEEDED, message))
     } else {

@@ -13,9 +13,18 @@ use super::causes::Causes;
 use crate::limits::RolloutLimits;
 use crate::snapshot::LwsSnapshot;
 
-/// The remedy for a rollout that waits for quota.
-pub(super) const ROLLOUT_WITHOUT_QUOTA: &str =
+const ROLLOUT_WITHOUT_QUOTA: &str =
     "A rollout without free quota needs maxUnavailable of at least 1";
+
+/// Returns the remedy for a rollout that waits for quota.
+// Test: `larger_groups_are_not_advised_to_replace_old_ones_under_a_quota`.
+pub(super) fn quota_remedy(snapshot: &LwsSnapshot) -> &'static str {
+    if snapshot.non_serving_groups.needs_more_capacity {
+        LARGER_GROUP_REMEDY
+    } else {
+        ROLLOUT_WITHOUT_QUOTA
+    }
+}
 
 /// Returns the message of `GroupUnschedulable`, or `None` if no group is pending. It has three
 /// sentences: the groups and what they occupy, the remedy, and the scheduler's reason for one pod.
@@ -38,7 +47,7 @@ pub(super) fn describe(
     if matches!(quoted.cause, Cause::Claim(_)) {
         let mut message = quoted.message.clone();
         if is_surging && causes.claim.is_some() {
-            message.push_str(&format!(". {ROLLOUT_WITHOUT_QUOTA}"));
+            message.push_str(&format!(". {}", quota_remedy(snapshot)));
         }
         return Some(message);
     }
