@@ -2,7 +2,7 @@
 //!
 //! | Module | Decides | Applies |
 //! |---|---|---|
-//! | [`removal`] | How a group is deleted, for each reason | Always |
+//! | [`removal`] | Whether a group may be deleted, and how | Always |
 //! | [`claim_retention`] | Which volume claims are deleted with a set or a group | Always |
 //! | [`hash_leaders`] | Which leaders a ReplicaSet no longer needs | With Hash identity |
 //! | [`capacity`] | Which groups lack nodes or quota, and which must release them | With `capacityPolicy`, or in a rollout |

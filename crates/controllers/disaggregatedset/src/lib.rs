@@ -30,6 +30,8 @@
 //! `rollout.rs` says whether the rollout is held. `slice/concurrency.rs` decides which slices stop,
 //! and `planner/stopped.rs` scales those slices. `canary.rs` reports a canary that holds a rollout.
 //!
+//! `priority.rs` decides which old roles keep their capacity.
+//!
 //! `sub_roles/` and `scale_delay.rs` matter only for roles that have sub-roles.
 
 #![deny(missing_docs)]
@@ -41,6 +43,7 @@ mod events;
 pub mod max_unavailable;
 mod output;
 pub mod planner;
+mod priority;
 pub mod readiness;
 mod reconcile;
 mod replicas;

@@ -4,15 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use lws_api::disaggregatedset::Role;
+use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::ds_label;
 use lws_cache::Cache;
 use lws_model::Timers;
 use lws_model::serving::scarcest_role;
 use lws_model::{DomainSupport, Ds, Lws, ObjectKey, Revision, RoleScaler, state};
-use lws_policies::capacity::{Priority, RevisionRecord, priority};
 use lws_policies::disruption::budget::DisruptionBudgets;
 use lws_policies::disruption::surge_evictions::SurgeEvictions;
+use lws_resources::requests::Requests;
 use lws_resources::{child_lws, role_scaler};
+use serde_json::json;
 
 use super::children::{DsChild, DsChildren};
 use super::claims::DsClaims;
@@ -20,7 +22,7 @@ use super::readiness::{self, Observation};
 use super::revision::{TargetRevision, without_ineffective_request};
 use super::scale_delay::ScaleDelays;
 use super::services::DsServices;
-use super::targets::external_units;
+use super::targets::{RoleTarget, external_units};
 
 /// The input of one reconcile.
 #[derive(Clone, Debug, PartialEq)]
@@ -97,44 +99,6 @@ impl DsSnapshot {
             .filter(move |child| self.is_target(child) && child.slice < self.slices())
     }
 
-    /// Returns whether the revision of `old` or the current one gets the capacity of its slice.
-    pub(super) fn priority(&self, old: &DsChild) -> Priority {
-        let roles = || self.target_children().map(|it| &*it.lws);
-        let in_slice = self.target_children().filter(|it| it.slice == old.slice);
-        let new = match in_slice.min_by_key(|it| it.lws.meta.creation_timestamp) {
-            Some(first) => RevisionRecord::of_role(&first.lws, roles()),
-            // The slice has not begun to update, but the revision may be failing in another.
-            None => RevisionRecord {
-                failing_since: roles().filter_map(Lws::role_failing_since).min(),
-                ..RevisionRecord::default()
-            },
-        };
-        let is_down = self.observation(old).is_some_and(|it| it.is_down);
-        priority(RevisionRecord::of_role(&old.lws, []), new, is_down)
-    }
-
-    /// Checks whether the revision of `child` was abandoned before it served in any slice: no group
-    /// of this role has ever been available, and the revision before it is still there.
-    ///
-    /// The ready roles of a first revision keep their limits, because a router may use them alone.
-    // Test: `one_broken_role`.
-    pub(super) fn has_never_served(&self, child: &DsChild) -> bool {
-        let mut children = self.children.list.iter();
-        let was_available = |it: &DsChild| {
-            (it.revision(), it.role()) == (child.revision(), child.role())
-                && (it.lws.was_role_ever_available()
-                    || self.observation(it).is_some_and(|it| it.ready() > 0))
-        };
-        let is_earlier = |it: &DsChild| {
-            !self.is_target(it)
-                && it.revision() != child.revision()
-                && it.lws.was_role_ever_available()
-        };
-        child.full_size() > 0
-            && !children.any(was_available)
-            && self.children.in_slice(child.slice).any(is_earlier)
-    }
-
     /// Returns the next entry of `status.record.servedRevisions`: the current revision if it serves
     /// in some slice, or an empty name if the set is new. A set that lws has taken over or restored
     /// is not new, because one of its earlier revisions may have served.
@@ -152,6 +116,24 @@ impl DsSnapshot {
         };
         let mut slices = self.target_children().map(|it| it.slice);
         slices.any(serves).then_some(&self.target.revision)
+    }
+
+    /// Checks whether the spec changes both the replicas of `role` and the size or requests of its
+    /// groups, compared with the children in `slice`.
+    ///
+    /// If so, a slice that waits to update must not scale its old groups. For example, the spec goes
+    /// from 1 group with 4 GPUs to 2 groups with 2 GPUs each. Two old groups would need 8 GPUs.
+    // Test: `waiting_slice_is_scaled_only_if_its_groups_keep_their_size`.
+    pub(super) fn changes_group_size(&self, slice: u32, role: &RoleTarget) -> bool {
+        let Some(spec) = self.role(&role.role).and_then(|role| role.spec.as_ref()) else {
+            return false;
+        };
+        let size = |spec: &LeaderWorkerSetSpec| (spec.size(), json!(Requests::for_group(spec)));
+        self.children.in_slice(slice).any(|child| {
+            child.role() == &*role.role
+                && u64::from(child.replicas()) != role.replicas
+                && size(&child.lws.spec) != size(spec)
+        })
     }
 
     /// Returns the groups of a child, if they were read successfully.

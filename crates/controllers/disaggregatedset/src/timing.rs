@@ -10,10 +10,11 @@ use lws_api::disaggregatedset::Role;
 use lws_api::progress::RolloutProgress;
 use lws_model::Timers;
 use lws_model::numbers::unsigned;
-use lws_policies::capacity::Priority;
+use lws_model::recovery::ROLLOUT_TOLERANCE;
 use lws_status::progress::{ObservedRollout, exceeded};
 
 use super::children::DsChild;
+use super::priority::outage_since;
 use super::readiness::ChildGroup;
 use super::scalers::Scalers;
 use super::snapshot::DsSnapshot;
@@ -115,17 +116,8 @@ fn observe_rollout(snapshot: &DsSnapshot, is_complete: bool) -> ObservedRollout 
         ready: sum_target(|child| child.lws.status.ready_replicas),
         available: sum_target(DsChild::available_replicas),
         is_complete,
-        old_failed_at: old_failed_at(snapshot),
+        old_failed_at: outage_since(snapshot),
     }
-}
-
-fn old_failed_at(snapshot: &DsSnapshot) -> Option<Timestamp> {
-    let children = snapshot.children.list.iter();
-    children
-        .filter_map(|it| Some((it, it.lws.role_failing_since()?)))
-        .filter(|(it, _)| snapshot.priority(it) == Priority::Outage)
-        .map(|(_, since)| since)
-        .max()
 }
 
 /// Returns the desired groups of all roles and slices. They are read from the spec and the scalers,
@@ -161,4 +153,9 @@ pub(super) fn deadline(snapshot: &DsSnapshot) -> Option<i32> {
         .filter(|role| !awaits_groups || is_awaited(role))
         .filter_map(|role| spec.progress_deadline_for(role))
         .max()
+}
+
+/// Checks whether at least [`ROLLOUT_TOLERANCE`] (60 seconds) has passed since `since`.
+pub(super) fn has_lasted(since: Option<Timestamp>, timers: &Timers) -> bool {
+    since.is_some_and(|since| timers.has_expired(since, ROLLOUT_TOLERANCE))
 }

@@ -7,6 +7,7 @@ mod limits;
 mod new_child;
 mod orphans;
 mod slices;
+mod summary;
 mod template_check;
 
 use lws_model::Timers;

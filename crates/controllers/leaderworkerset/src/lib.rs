@@ -21,7 +21,8 @@
 //!    [`template`] selects that revision, or an earlier one to run instead.
 //! 3. [`ordinal`] and `hash` decide how far a rollout advances, one for each `groupIdentity`. Both
 //!    ask `stop` whether the rollout is paused or past its deadline, and `eviction_surge` how many
-//!    groups to add for evictions.
+//!    groups to add for evictions. `priority` says which old groups give up their capacity, and
+//!    `last_group` keeps the set serving.
 //! 4. Both identities share `leader_workload`, `ownership`, `scheduling`, `restart_counts` and the
 //!    writes in `children`.
 //! 5. `start` decides which leaders lose their scheduling gate.
@@ -36,12 +37,14 @@ pub(crate) mod context;
 mod events;
 pub(crate) mod eviction_surge;
 pub(crate) mod hash;
+mod last_group;
 pub(crate) mod leader_workload;
 mod leftover_claims;
 pub mod limits;
 pub mod ordinal;
 mod output;
 mod ownership;
+mod priority;
 mod reconcile;
 mod restart;
 mod restart_counts;

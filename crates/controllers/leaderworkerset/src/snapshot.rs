@@ -1,54 +1,45 @@
 //! Collects the cached objects that a LeaderWorkerSet (LWS) reconcile reads.
 
 mod availability;
-mod failing;
 mod gates;
-mod last_group;
 mod node_loss;
-pub(super) mod non_serving_groups;
 pub(super) mod retention;
 pub(super) mod shortfall;
 mod stuck_pods;
-mod unready_workers;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use jiff::Timestamp;
 use lws_api::failure::RecentFailure;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::label;
 use lws_cache::Cache;
 use lws_gangs::GangSnapshot;
-use lws_model::Timers;
-use lws_model::state::{self, reclaims};
 use lws_model::{
-    CompactMap, Deployment, GroupView, Health, Kind, Lws, ObjectKey, Pod, ReplicaSet, Revision,
-    Service, StatefulSet, Uid, VolumeClaim,
+    CompactMap, Deployment, GroupView, Kind, Lws, ObjectKey, Pod, ReplicaSet, Revision, Service,
+    StatefulSet, Uid, VolumeClaim, state,
 };
 use lws_plan::FailedWrite;
 use lws_plan::denial::{ApiDenial, lasting_reason, without_usage};
 use lws_policies::capacity::pending_groups::{PendingGroup, pending_groups};
-use lws_policies::capacity::{
-    Priority, RevisionRecord, Shortages, StableRevision, priority, protects_old_groups,
-};
+use lws_policies::capacity::{Shortages, StableRevision};
 use lws_policies::disruption::budget::DisruptionBudgets;
 use lws_policies::disruption::surge_evictions::{Queue, SurgeEvictions};
 use lws_resources::group_size;
-use lws_resources::stored_revisions::by_key;
 
 use self::availability::Availability;
-use self::failing::StartEvidence;
 use self::gates::GateSnapshot;
-use self::last_group::LastGroup;
 use self::node_loss::NodeLoss;
-use self::non_serving_groups::NonServingGroups;
 use self::retention::Retention;
 use self::shortfall::Shortfall;
 use self::stuck_pods::StuckPods;
 use super::leader_workload::{Applied, LeaderWorkload, TemplateHashes, WorkloadOwnership};
 use super::template::revisions::{self, Rollback};
 use crate::awaited_domain::AwaitedDomain;
+use crate::last_group::LastGroup;
+use crate::priority::non_serving_groups::NonServingGroups;
+use crate::status::failing_revisions::StartEvidence;
+use crate::status::unready_workers;
 
 /// A LeaderWorkerSet and its related objects at one point in time.
 #[derive(Clone, Debug, PartialEq)]
@@ -156,69 +147,6 @@ impl LwsSnapshot {
     pub(super) fn ready_leaders(&self) -> impl Iterator<Item = &Pod> + Clone {
         let leaders = self.leaders.iter().map(Arc::as_ref);
         leaders.filter(|leader| GroupView::of_leader(leader).is_ready_in_deployment())
-    }
-
-    /// Returns whether old groups that are down restart on their own revision, instead of being
-    /// replaced by the new revision `key`.
-    ///
-    /// That requires `maxUnavailable: 0`, that `key` has never been available, and that it has no
-    /// [priority](Self::priority). Unless `key` is failing, it also requires a progress deadline,
-    /// and that the groups went down after `key` was applied.
-    // Test: `old_group_that_goes_down_during_a_rollout_keeps_its_revision`.
-    pub(crate) fn lets_old_groups_restart(&self, key: &str) -> bool {
-        let lws = &*self.lws;
-        // If the user has turned reclaims off, an old and a new group could each keep half of the
-        // nodes forever.
-        let can_reclaim = reclaims::deadline(lws).is_some();
-        let is_protected =
-            protects_old_groups(lws) || (lws.starts_new_groups_first() && lws.is_failing(key));
-        if !is_protected || !can_reclaim || lws.was_ever_available(key) {
-            return false;
-        }
-        let Some(revision) = by_key(&self.revisions, &lws.meta.uid, key) else {
-            return false;
-        };
-        // Decide this without the leaders, because a crashing group has none between two starts.
-        // Test: `early_fix_takes_the_index_of_a_crashing_group`.
-        if self.outage_since(key).is_some() {
-            return false;
-        }
-        let applied = revision.meta.creation_timestamp;
-        self.leaders
-            .iter()
-            .filter(|it| Health::of_leader(it) == Health::Down)
-            .all(|leader| {
-                let old = leader.meta.label(label::REVISION);
-                let down_since = leader.ready_transition.or(leader.meta.creation_timestamp);
-                match self.priority(old, key) {
-                    Priority::OldNeverServed | Priority::Outage | Priority::Fix => old == key,
-                    Priority::FailedFix | Priority::Fallback => true,
-                    Priority::Old => down_since > applied,
-                }
-            })
-    }
-
-    /// Returns whether the revision `old` or `new` gets the capacity that both need.
-    pub(crate) fn priority(&self, old: &str, new: &str) -> Priority {
-        let record = |key| RevisionRecord::of(&self.lws, key, &self.revisions);
-        priority(record(old), record(new), self.non_serving_groups.is_down)
-    }
-
-    /// Returns when the [outage](Priority::Outage) began that gives the revision `key` priority.
-    pub(crate) fn outage_since(&self, key: &str) -> Option<Timestamp> {
-        let failing = self.lws.status.failing_revisions.iter();
-        let old = failing.filter(|it| self.priority(&it.revision, key) == Priority::Outage);
-        old.filter_map(|it| Some(it.time.as_ref()?.0)).max()
-    }
-
-    /// Returns the leaders of the old groups to delete: those that cannot serve, and occupy
-    /// capacity that a group of the revision `key` needs.
-    pub(crate) fn reclaimable(&self, key: &str, timers: &Timers) -> Vec<&Pod> {
-        if self.non_serving_groups.count_old(key) == 0 || self.lets_old_groups_restart(key) {
-            return Vec::new();
-        }
-        self.non_serving_groups
-            .reclaimable(key, &self.rollback(key).rolled_back, timers)
     }
 
     /// Returns whether an update to `revision_key` is a rollback, and which revisions of the

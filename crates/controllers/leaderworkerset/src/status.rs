@@ -7,11 +7,13 @@ pub(super) mod causes;
 mod delayed_recreation;
 mod ever_available_revisions;
 mod failing_pods;
+pub(super) mod failing_revisions;
 pub(super) mod health;
 mod invalid_template;
 mod results;
 pub(super) mod summary;
 mod surge_evictions;
+pub(super) mod unready_workers;
 mod unschedulable;
 pub(super) mod update;
 

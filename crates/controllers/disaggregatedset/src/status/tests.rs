@@ -693,3 +693,12 @@ fn reports_why_a_child_or_scaler_cannot_be_created() {
         assert!(found.message.ends_with(expected), "{found:?}");
     }
 }
+
+#[test]
+fn revision_is_not_finished_without_a_ready_group() {
+    for (replicas, expected) in [(0, vec![]), (2, vec!["new"])] {
+        let spec = json!({"roles": [role("decode", json!({"spec": {"replicas": replicas}}))]});
+        let found = status(spec, json!({}), vec![ready("new", "decode", replicas)]);
+        assert_eq!(found.record.finished_revisions, expected, "{replicas}");
+    }
+}

@@ -128,6 +128,15 @@ fn prunes_the_oldest_unused_revisions() {
 }
 
 #[test]
+fn keeps_the_revision_that_an_undo_returns_to() {
+    let mut ds = with_available(version(3), "True", 0);
+    ds.spec.revision_history_limit = Some(1);
+    ds.status.record.finished_revisions = [3, 1].map(|it| hash(&version(it).spec.roles)).into();
+    let observed = recorded(ds, children(&version(3)), &[1, 2, 3].map(version));
+    assert_eq!(format_steps(&writes(&observed)), [write("delete", 2)]);
+}
+
+#[test]
 fn keeps_a_revision_whose_children_have_no_content_hash() {
     let old = ["prefill", "decode"].map(|role| upstream_child(&version(1), 0, "old", role));
     let observed = snapshot(with_available(version(2), "True", 0), old.to_vec());

@@ -2,12 +2,12 @@
 
 use lws_model::{Placement, Timers};
 
-use super::slices::has_lasted;
 use crate::children::DsChild;
 use crate::readiness::{ChildGroup, Observation};
 use crate::replicas::{by_revision, serving_children};
 use crate::snapshot::DsSnapshot;
 use crate::targets::DesiredRole;
+use crate::timing::has_lasted;
 
 /// Returns the slice at or above `spec.slices` that must stay, because no desired slice serves yet.
 /// Returns `None` if every desired slice needs the capacity of that slice.

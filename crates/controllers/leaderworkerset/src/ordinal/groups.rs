@@ -189,7 +189,7 @@ fn surge_lacks_capacity(snapshot: &LwsSnapshot, limits: RolloutLimits, revision_
     let may_be_mistyped = |shortage: &Shortage| {
         (snapshot.non_serving_groups.selects_no_node
             || shortage.members.pods().any(Pod::lacks_claim))
-            && was_other_revision_available(snapshot, revision_key)
+            && snapshot.has_other_proven_revision(revision_key)
     };
     let lacks_capacity = |leader: &Pod| shortages.of(leader).is_some_and(|it| !may_be_mistyped(it));
     let mut surge = snapshot
@@ -218,12 +218,7 @@ fn rejects_old_leaders(snapshot: &LwsSnapshot, sts: &StatefulSet, revision_key: 
     let partition = unsigned(effective_partition(sts).min(sts.replicas));
     let leaders = snapshot.leaders.iter();
     let existing = count(leaders.filter(|leader| leader.meta.group_index() < Some(partition)));
-    existing < partition && !(may_pass && was_other_revision_available(snapshot, revision_key))
-}
-
-fn was_other_revision_available(snapshot: &LwsSnapshot, revision_key: &str) -> bool {
-    let mut revisions = snapshot.lws.status.ever_available_revisions.iter();
-    revisions.any(|it| it != revision_key)
+    existing < partition && !(may_pass && snapshot.has_other_proven_revision(revision_key))
 }
 
 /// Returns the lowest index that the StatefulSet controller updates. Under `OnDelete` it updates no

@@ -314,6 +314,19 @@ fn failing_revision_is_not_advised_to_replace_old_groups() {
 }
 
 #[test]
+fn larger_groups_are_not_advised_to_replace_old_ones_under_a_quota() {
+    for (is_larger, expected) in [(false, "at least 1"), (true, "or undo the rollout")] {
+        let mut snapshot = running(default_lws(), (2, 2), "OO");
+        snapshot.non_serving_groups.needs_more_capacity = is_larger;
+        let denial = "pods \"demo-2\" is forbidden: exceeded quota: gpus".to_owned();
+        snapshot.create_failure = Some(CreateFailure::new(Kind::Pod, denial));
+        let conditions = reconcile_at(&snapshot, 0, |_| None).conditions();
+        let message = &find_true(&conditions, "QuotaExceeded").unwrap().message;
+        assert!(message.contains(expected), "{message}");
+    }
+}
+
+#[test]
 fn only_a_lasting_rejection_moves_a_missing_leader_to_the_new_template() {
     let unreachable = "failed calling webhook \"policy\": timeout";
     for (groups, conditions, message, was_available, expected) in [

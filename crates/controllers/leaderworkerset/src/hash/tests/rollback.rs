@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::reconcile::{hash_lws, running};
 use super::*;
 use crate::LwsSnapshot;
-use crate::snapshot::non_serving_groups::NonServingGroups;
+use crate::priority::non_serving_groups::NonServingGroups;
 use crate::tests::fixture::{reconcile, revision};
 
 /// Returns the Deployment's `maxUnavailable` for an LWS with 4 replicas and `maxUnavailable: 25%`.
