@@ -1,10 +1,9 @@
 //! A mutating webhook on loopback that stands in for a policy engine.
 
-use std::fs;
-use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::{fs, io};
 
 use anyhow::Result;
 use axum::routing::post;

@@ -3,8 +3,7 @@
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-use std::io;
+use std::{fs, io};
 
 use anyhow::{Context, Result};
 use serde_json::{Value, json};

@@ -7,11 +7,8 @@ use anyhow::{Result, ensure};
 use clap::Args;
 use lws_testenv::{Progress, Tool, Tools, clear_package_env};
 
-use crate::citations;
-use crate::crds;
-use crate::docs;
-use crate::manifests;
 use crate::repository::{self, cargo};
+use crate::{citations, crds, docs, manifests};
 
 /// Arguments of `cargo xtask check`.
 #[derive(Args)]

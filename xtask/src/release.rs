@@ -6,8 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, ensure};
 use lws_testenv::{Progress, ReleaseBuild, Tool, Tools};
 
-use crate::manifests;
-use crate::repository;
+use crate::{manifests, repository};
 use version::Version;
 
 mod artifacts;

@@ -45,9 +45,8 @@ pub mod volcano;
 
 pub use self::error::{SchedulingError, SchedulingReason};
 pub use self::interface::{GangReadiness, GroupInput, LwsGangPlan, LwsInput};
-pub use self::native::names::workload_name;
 pub use self::native::names::{
-    PodGroupScope, RANDOM_SUFFIX_LENGTH, pod_group_name, split_random_suffix,
+    PodGroupScope, RANDOM_SUFFIX_LENGTH, pod_group_name, split_random_suffix, workload_name,
 };
 pub use self::native::parent::Parent;
 pub use self::native::resources::DesiredPodGroup;

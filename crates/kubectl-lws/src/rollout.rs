@@ -28,12 +28,11 @@ use lws_status::conditions::{
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, Connection, Kind};
-use crate::max_unavailable;
 use crate::names::{ObjectName, Selection};
 use crate::output::{self, Colors};
 use crate::pause::{self, PauseState, get_standalone_lws};
 use crate::update::{DryRun, Update, UpdateOptions, update};
-use crate::{duration, objects, watch};
+use crate::{duration, max_unavailable, objects, watch};
 
 /// How long `rollout status` tolerates a status that reports more ready groups than the pods show.
 /// After that, the command fails because the status is stale.

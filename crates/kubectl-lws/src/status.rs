@@ -30,11 +30,10 @@ use lws_api::leaderworkerset::LeaderWorkerSet;
 
 use self::render::View;
 use crate::cluster::{Cluster, Connection, Kind};
-use crate::max_unavailable;
 use crate::names::{NameArg, ObjectName, parse_selector, qualify};
 use crate::output::{self, Colors, Format};
 use crate::prediction::{Section, WithForecast};
-use crate::watch;
+use crate::{max_unavailable, watch};
 
 const EXAMPLES: &str = "Examples:
   kubectl lws status                List the sets of both kinds in the namespace

@@ -136,8 +136,7 @@ pub fn template(leaders: &LeaderTemplate<'_>) -> Value {
 
 #[cfg(test)]
 mod tests {
-    use lws_api::names::GROUP_READY;
-    use lws_api::names::annotation;
+    use lws_api::names::{GROUP_READY, annotation};
     use lws_fixtures::demo_with;
 
     use super::*;

@@ -12,5 +12,4 @@ mod normalize;
 mod schema_defaults;
 pub mod upstream_hash;
 
-pub use normalize::normalize;
-pub use normalize::without_nulls;
+pub use normalize::{normalize, without_nulls};

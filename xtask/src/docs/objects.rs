@@ -4,8 +4,7 @@ use anyhow::{Context, Result};
 use serde_json::Value;
 
 use super::svg::Svg;
-use crate::repository;
-use crate::simulate;
+use crate::{repository, simulate};
 
 /// The size of an object's box. All lengths in this file are in pixels.
 const WIDTH: u32 = 150;

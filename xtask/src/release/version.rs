@@ -1,9 +1,8 @@
 //! Parses a version and writes it to the files that contain it.
 
-use std::fmt;
-use std::fs;
 use std::path::Path;
 use std::str::FromStr;
+use std::{fmt, fs};
 
 use anyhow::{Context, Result, bail};
 

@@ -5,8 +5,7 @@ use lws_fixtures::{Builder, NOW, at, disaggregated_set, key, lws, node, secs};
 use lws_model::{Ds, KUEUE_TIMEOUT, Lws, Pod};
 use serde_json::{Value, json};
 
-use super::CacheExt;
-use super::{leader, worker, worker_sts};
+use super::{CacheExt, leader, worker, worker_sts};
 use crate::{Cache, TOMBSTONE_TTL};
 
 const REJECTION: &str = "UnexpectedAdmissionError";

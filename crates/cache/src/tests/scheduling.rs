@@ -3,8 +3,7 @@
 use lws_fixtures::{Builder, at, key};
 use lws_model::{PodGroup, Uid};
 
-use super::CacheExt;
-use super::{Cache, leader};
+use super::{Cache, CacheExt, leader};
 
 fn pod_group() -> Builder<PodGroup> {
     lws_fixtures::pod_group("g")

@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use lws_api::capacity::ReclaimStatus;
-use lws_model::Timers;
-use lws_model::{Kind, Lws, Target};
+use lws_model::{Kind, Lws, Target, Timers};
 use lws_plan::{Intent, OnError, Plan, Precondition, Reason, Step};
 use lws_status::patch::replace_reclaims;
 

@@ -64,8 +64,7 @@ mod writes;
 pub use output::DsPlan;
 pub use reconcile::plan;
 pub use scale_delay::ScaleDelays;
-pub use snapshot::{DsSnapshot, observe};
-pub use snapshot::{capture, resolve_target};
+pub use snapshot::{DsSnapshot, capture, observe, resolve_target};
 pub use status::plan_status;
 
 #[cfg(test)]

@@ -18,16 +18,13 @@ use lws_policies::disruption::budget;
 use lws_status::conditions::{ConditionDetail, surge_eviction_wait_event};
 use lws_status::patch::replace_status;
 use lws_status::record::Stall;
-use lws_status::template_check;
-use lws_status::unsupported;
+use lws_status::{template_check, unsupported};
 
 use self::conditions::{Advice, DsHealth};
-use super::canary;
-use super::events;
 use super::output::DsPlan;
-use super::replicas;
 use super::snapshot::DsSnapshot;
 use super::targets::DesiredRole;
+use super::{canary, events, replicas};
 
 /// Returns the status patches that follow the execution of `plan`, scalers first.
 pub fn plan_status(

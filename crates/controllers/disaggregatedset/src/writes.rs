@@ -10,8 +10,7 @@ mod patches;
 mod slices;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
-use lws_model::Timers;
-use lws_model::{Kind, Meta, RoleScaler, state};
+use lws_model::{Kind, Meta, RoleScaler, Timers, state};
 use lws_plan::events::{Action, Event};
 use lws_plan::metadata_patch::MetadataPatch;
 use lws_plan::ownership::{adopt, check_owner, controller_reference};

@@ -6,8 +6,7 @@
 
 use std::time::Duration;
 
-use lws_model::Timers;
-use lws_model::{FOREGROUND_FINALIZER, Kind, Lws, Pod, StatefulSet};
+use lws_model::{FOREGROUND_FINALIZER, Kind, Lws, Pod, StatefulSet, Timers};
 use lws_plan::ownership::is_worker_sts;
 use lws_plan::{OnError, Reason, Step};
 use lws_policies::removal::Removal;

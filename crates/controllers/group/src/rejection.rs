@@ -11,8 +11,7 @@
 //!
 //! A rejected leader has not run, so it does not count as a restart.
 
-use lws_model::StatefulSet;
-use lws_model::Timers;
+use lws_model::{StatefulSet, Timers};
 
 use super::context::GroupContext;
 use super::leader_exit;

@@ -5,9 +5,8 @@
 //! identity, the surge group permanently replaces the evicted group. With Ordinal identity, it
 //! serves only until the evicted index has returned.
 
-use lws_model::Pod;
-use lws_model::Timers;
 use lws_model::numbers::count;
+use lws_model::{Pod, Timers};
 use lws_policies::disruption::surge_evictions::{
     EvictionGroup, Replacements, RolloutFacts, RolloutRestriction, SurgeEvictions,
 };

@@ -5,8 +5,7 @@
 
 use jiff::Timestamp;
 use lws_api::leaderworkerset::GroupIdentity;
-use lws_model::Timers;
-use lws_model::{Kind, Lws, Target};
+use lws_model::{Kind, Lws, Target, Timers};
 use lws_plan::batch::truncate_messages;
 use lws_plan::events::Event;
 use lws_plan::ownership::check_owner;

@@ -34,8 +34,7 @@ use lws_resources::stored_revisions::by_key;
 use lws_status::conditions::surge_eviction_wait_event;
 use lws_status::patch::replace_status;
 use lws_status::record::{Stall, last_two, since};
-use lws_status::unsupported;
-use lws_status::{history, template_check};
+use lws_status::{history, template_check, unsupported};
 use serde::Deserialize;
 use serde_json::Value;
 

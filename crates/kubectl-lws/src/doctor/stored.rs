@@ -9,8 +9,7 @@ use serde_json::Value;
 
 use super::outcome::Check;
 use crate::cluster::{Cluster, Kind};
-use crate::objects;
-use crate::schema;
+use crate::{objects, schema};
 
 const AREA: &str = "stored objects";
 const ADVICE: &str = "lws supports the fields of upstream v1.1.0; do not install its CRDs while a set \

@@ -1,7 +1,6 @@
 //! Formats the forecasts of several sets, with one row per set.
 
-use lws_forecast::Manager;
-use lws_forecast::{Forecast, NoForecast};
+use lws_forecast::{Forecast, Manager, NoForecast};
 
 use crate::cluster::Kind;
 use crate::output::{Cell, Colors, Table, age};

@@ -1,8 +1,8 @@
 //! Formats the forecast of one set as human-readable text.
 
-use lws_forecast::Manager;
 use lws_forecast::{
-    Capacity, Forecast, MissingCapacity, NoForecast, Note, PredictedOutcome, Remedy, UnknownReason,
+    Capacity, Forecast, Manager, MissingCapacity, NoForecast, Note, PredictedOutcome, Remedy,
+    UnknownReason,
 };
 
 use super::outcome::{describe, style, with_arrow};

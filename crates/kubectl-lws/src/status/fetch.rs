@@ -10,15 +10,13 @@ use kube::api::{Api, ListParams, ObjectMeta};
 use kube::core::NamespaceResourceScope;
 use kube::{Resource, ResourceExt};
 use lws_api::disaggregatedset::DisaggregatedSet;
-use lws_api::leaderworkerset::LeaderWorkerSetSpec;
-use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSet};
+use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSet, LeaderWorkerSetSpec};
 use lws_api::names::{label, role};
 use lws_model::decode::Lenient;
 use serde::de::DeserializeOwned;
 
 use super::replacements;
-use super::report::Report;
-use super::report::report;
+use super::report::{Report, report};
 use super::roles::DsReport;
 use super::snapshot::Snapshot;
 use crate::cluster::{Cluster, Kind};

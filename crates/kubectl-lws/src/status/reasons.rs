@@ -34,8 +34,7 @@ use lws_status::template_check::TEMPLATE_REJECTED;
 
 use super::reason::Reason;
 use super::snapshot::{Snapshot, condition, events_for, is_leader, node_name, warnings};
-use crate::objects::as_cached;
-use crate::objects::{is_controlled_by, label_value, last_observed};
+use crate::objects::{as_cached, is_controlled_by, label_value, last_observed};
 use crate::output::shortened;
 use crate::pause::describe_stop;
 

@@ -17,8 +17,7 @@ use k8s_openapi::api::policy::v1::PodDisruptionBudgetSpec;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::names::{ds_label, label};
 use lws_cache::Cache;
-use lws_model::Timers;
-use lws_model::{Creator, Ds, Kind, Lws, Meta, Pdb, Target};
+use lws_model::{Creator, Ds, Kind, Lws, Meta, Pdb, Target, Timers};
 use lws_plan::batch::BATCH_SIZE;
 use lws_plan::events::{Action, Event, Reference};
 use lws_plan::ownership::{

@@ -14,11 +14,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Preconditions;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{EXHAUSTED_FINALIZER, ds_label};
 use lws_cache::{Cache, leader_name};
-use lws_model::Timers;
 use lws_model::identity::parse_ordinal;
 use lws_model::{
-    DRAIN_TAINTS, Group, GroupView, Health, Kind, Lws, MemberLabels, Meta, ObjectKey, Pod, Uid,
-    state,
+    DRAIN_TAINTS, Group, GroupView, Health, Kind, Lws, MemberLabels, Meta, ObjectKey, Pod, Timers,
+    Uid, state,
 };
 use lws_plan::events::{Action, Event, Reference};
 use lws_plan::ownership::has_foreign_workload;

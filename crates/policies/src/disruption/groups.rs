@@ -7,10 +7,9 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use lws_api::names::ds_label;
 use lws_cache::{Cache, RoleScope};
-use lws_model::Timers;
 use lws_model::numbers::{count, unsigned};
 use lws_model::serving::scarcest_role;
-use lws_model::{Group, Lws, Phase, Pod, recovery, state};
+use lws_model::{Group, Lws, Phase, Pod, Timers, recovery, state};
 
 use crate::disruption::budget_spec;
 

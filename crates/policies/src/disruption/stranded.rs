@@ -10,9 +10,8 @@ use std::sync::Arc;
 
 use lws_api::names::ds_label;
 use lws_cache::Cache;
-use lws_model::Timers;
 use lws_model::numbers::count;
-use lws_model::{Lws, Pod};
+use lws_model::{Lws, Pod, Timers};
 use lws_resources::affinity::ties_groups;
 
 use super::groups::{ServingState, is_drained, max_unavailable};

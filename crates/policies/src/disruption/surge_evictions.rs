@@ -31,11 +31,10 @@ use std::sync::Arc;
 
 use jiff::{SignedDuration, Timestamp};
 use lws_api::leaderworkerset::GroupIdentity;
-use lws_model::Timers;
 use lws_model::identity::parse_ordinal;
 use lws_model::recovery::ROLLOUT_TOLERANCE;
 use lws_model::state::replacements::{Cause, Replacement, State};
-use lws_model::{Group, Placement, Pod, clock, state};
+use lws_model::{Group, Placement, Pod, Timers, clock, state};
 
 pub use self::observe::eviction_surge_of;
 pub use self::pairing::{RolloutFacts, RolloutRestriction};

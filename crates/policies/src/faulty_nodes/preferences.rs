@@ -6,9 +6,8 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use lws_cache::Cache;
-use lws_model::Timers;
 use lws_model::state::{self, Annotated};
-use lws_model::{Lws, Node};
+use lws_model::{Lws, Node, Timers};
 use serde_json::{Value, json};
 
 use super::ranking::NodeRanking;

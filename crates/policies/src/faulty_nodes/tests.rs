@@ -3,9 +3,8 @@
 use lws_api::capacity::MAX_AVOIDED_NODES;
 use lws_cache::Cache;
 use lws_fixtures::{CacheExt, NOW, at, demo, failure_log, node, parse_conditions};
-use lws_model::KUEUE_TIMEOUT;
-use lws_model::Timers;
 use lws_model::state::failure_log::FailureLog;
+use lws_model::{KUEUE_TIMEOUT, Timers};
 use serde_json::json;
 
 use super::*;

@@ -11,11 +11,8 @@ use crate::actors::{Write, annotation, label, uid};
 use crate::apiserver::{Change, Commit, Key, Kind, is_terminating, str_at};
 use crate::invariants::objects::{controller_uid, lws_of};
 use crate::invariants::{
-    Invariant, Violation, WriteContext, check_commit, check_converged, check_deletions,
-};
-use crate::invariants::{
-    capacity, compute_domains, disruption, ds, failure_policy, gang, last_group, loads,
-    ready_leaders,
+    Invariant, Violation, WriteContext, capacity, check_commit, check_converged, check_deletions,
+    compute_domains, disruption, ds, failure_policy, gang, last_group, loads, ready_leaders,
 };
 use crate::replica::ManagerState;
 

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 use lws_admission::pod::labeled_lws;
-use lws_api::names::label as names;
-use lws_api::names::{ds_label, label::NAME};
+use lws_api::names::label::NAME;
+use lws_api::names::{ds_label, label as names};
 use lws_policies::faulty_nodes::AvoidedNodes;
 use serde_json::{Value, json};
 

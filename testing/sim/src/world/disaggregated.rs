@@ -7,9 +7,8 @@ use super::{Action, Actor, ChildMode, DsConfig, World};
 use crate::actors::kubelet::Event;
 use crate::actors::{child_lws, ds_user};
 use crate::apiserver::{Cascade, Commit, Kind};
-use crate::invariants::ds;
 use crate::invariants::objects::is_by_manager;
-use crate::invariants::{Violation, WriteContext};
+use crate::invariants::{Violation, WriteContext, ds};
 
 impl World {
     /// Returns the possible actions of Kubernetes and the children.

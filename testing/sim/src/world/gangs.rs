@@ -7,8 +7,7 @@ use crate::actors::scheduler::{self, Operation};
 use crate::actors::user::{self, NodeCapacity, UserAction};
 use crate::actors::{Write, external_edits};
 use crate::apiserver::{Commit, Key, Kind, Store};
-use crate::invariants::gang;
-use crate::invariants::{Violation, WriteContext};
+use crate::invariants::{Violation, WriteContext, gang};
 use crate::world::Faults;
 
 /// Sets the number of pods that each node can hold.

@@ -3,8 +3,7 @@
 use std::ops::Deref;
 
 use lws_api::names::ds_label;
-use lws_model::Timers;
-use lws_model::{Group, Placement, recovery};
+use lws_model::{Group, Placement, Timers, recovery};
 
 /// One group (a leader and its workers) of a child LeaderWorkerSet.
 #[derive(Clone, Debug, PartialEq)]

@@ -15,9 +15,8 @@ use lws_api::disaggregatedset::DisaggregatedSetSpec;
 use lws_model::{IntOrPercent, Round};
 
 use super::revisions::Revisions;
-use super::running;
 use super::state::{ChildSummary, Slice, SliceStop};
-use super::units;
+use super::{running, units};
 
 /// The settings and the state that can stop the rollout of a slice. With the default value, no
 /// slice is stopped.

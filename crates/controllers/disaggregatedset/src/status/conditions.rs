@@ -20,12 +20,10 @@ use lws_status::progress::exceeded;
 use lws_status::record::{Observations, Stall, last_two};
 use lws_status::state::{SetFacts, SetState};
 
-use crate::canary;
 use crate::children::DsChild;
 use crate::snapshot::DsSnapshot;
-use crate::sub_roles;
 use crate::targets::{DesiredRole, unresolved};
-use crate::timing;
+use crate::{canary, sub_roles, timing};
 
 /// The maximum number of children that one condition message quotes.
 const MAX_CHILD_REPORTS: usize = 3;

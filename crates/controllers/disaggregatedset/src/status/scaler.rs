@@ -2,8 +2,7 @@
 
 use lws_api::names::{ds_label, label};
 use lws_api::rolescaler::DisaggregatedSetRoleScalerStatus;
-use lws_model::Timers;
-use lws_model::{Kind, RoleScaler, Target};
+use lws_model::{Kind, RoleScaler, Target, Timers};
 use lws_plan::{Intent, OnError, Precondition, Reason, Step};
 use lws_status::conditions::{ConditionDetail, put};
 use lws_status::patch::replace_status;

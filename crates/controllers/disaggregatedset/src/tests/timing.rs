@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use lws_api::names::ds_annotation;
 use lws_fixtures::{StepExt, at};
-use lws_model::Timers;
-use lws_model::{Ds, Phase, Placement};
+use lws_model::{Ds, Phase, Placement, Timers};
 use lws_plan::outcome::Outcome;
 use lws_plan::{Reason, Step};
 use lws_policies::capacity::{CapacityDemand, Pool};

@@ -21,14 +21,13 @@ use super::builder::{DsWrites, StaleSpecRisk, create_owned};
 use super::in_place;
 use super::patches::PendingPatches;
 use crate::children::DsChild;
-use crate::claims;
-use crate::events;
 use crate::slice::{Scale, SliceAction, SliceEvent, SliceVerdict};
 use crate::sub_roles::{self, SyncStep};
 use crate::targets::RoleTarget;
 use crate::verdict::{
     DsTemplateCheck, SliceDecision, resolve_limits, role_and_replicas, saturating_u32,
 };
+use crate::{claims, events};
 
 /// The retry delay if another object already has the name that a child needs.
 const CONFLICT_RETRY: Duration = Duration::from_secs(30);

@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use lws_api::leaderworkerset::SubdomainPolicy;
-use lws_model::Timers;
-use lws_model::{Kind, Service, Target};
+use lws_model::{Kind, Service, Target, Timers};
 use lws_plan::events::{Action, Event};
 use lws_plan::ownership::{Ownership, classify};
 use lws_plan::{Intent, OnAlreadyExists, Reason, Step};

@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use lws_api::names::annotation;
-use lws_model::Timers;
-use lws_model::{GroupView, Kind, ObjectKey, Pod, StatefulSet, Target, state};
+use lws_model::{GroupView, Kind, ObjectKey, Pod, StatefulSet, Target, Timers, state};
 use lws_plan::events::{Action, Event};
 use lws_plan::ownership::{Ownership, classify};
 use lws_plan::{Intent, OnAlreadyExists, PlanError, Reason, Step};

@@ -8,8 +8,7 @@ use lws_api::names::{GROUP_READY, REPLACEMENT_GATE, annotation, label};
 use lws_fixtures::{
     Builder, CacheExt, deployment, key, leader, owner, replica_set, stateful_set, worker,
 };
-use lws_model::Kind;
-use lws_model::Pod;
+use lws_model::{Kind, Pod};
 use lws_plan::Intent;
 use serde_json::{Value, json};
 

@@ -1,9 +1,8 @@
 //! Keeps a scale-up or failed groups from blocking a rollout with `groupIdentity: Hash`.
 
 use lws_api::names::label;
-use lws_model::Timers;
 use lws_model::numbers::count;
-use lws_model::{Deployment, Pod};
+use lws_model::{Deployment, Pod, Timers};
 
 use crate::leader_workload::LeaderWorkload;
 use crate::limits::RolloutLimits;

@@ -8,9 +8,8 @@
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use lws_model::Timers;
 use lws_model::availability::available_at;
-use lws_model::{GroupView, Pod};
+use lws_model::{GroupView, Pod, Timers};
 use lws_policies::hash_leaders::{LeaderState, in_revision};
 use lws_resources::group_size;
 

@@ -4,9 +4,8 @@
 //! replica counts describe groups, not leader pods.
 
 use lws_api::names::label;
-use lws_model::Timers;
 use lws_model::numbers::{count, unsigned};
-use lws_model::{Deployment, DeploymentStatus, GroupView, Pod};
+use lws_model::{Deployment, DeploymentStatus, GroupView, Pod, Timers};
 use lws_policies::hash_leaders::{LeaderState, in_revision};
 use lws_status::progress::ObservedRollout;
 

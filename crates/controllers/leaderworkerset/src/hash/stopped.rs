@@ -21,9 +21,8 @@
 
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use lws_api::names::label;
-use lws_model::Timers;
 use lws_model::numbers::{count, unsigned};
-use lws_model::{Deployment, IntOrPercent, Pod, ReplicaSet, Round, state};
+use lws_model::{Deployment, IntOrPercent, Pod, ReplicaSet, Round, Timers, state};
 use lws_plan::metadata_patch::MetadataPatch;
 use serde::Deserialize;
 use serde_json::Value;

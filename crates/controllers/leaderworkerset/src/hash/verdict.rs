@@ -2,10 +2,9 @@
 
 use jiff::Timestamp;
 use lws_api::names::label;
-use lws_model::Timers;
 use lws_model::numbers::{count, unsigned};
 use lws_model::state::reclaims;
-use lws_model::{Pod, PodGroupRef};
+use lws_model::{Pod, PodGroupRef, Timers};
 use lws_plan::events::{Action, Event};
 use lws_policies::disruption::surge_evictions::{Replacements, RolloutRestriction};
 use lws_resources::leader_deployment::{self, DeploymentParameters, leader_deployment};

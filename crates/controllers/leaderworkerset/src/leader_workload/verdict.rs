@@ -1,8 +1,7 @@
 //! Decides whether the leader StatefulSet or Deployment of a LeaderWorkerSet (LWS) must be written.
 
 use jiff::Timestamp;
-use lws_model::Timers;
-use lws_model::{Pod, ReplicaSet, RetentionPolicy, StatefulSet};
+use lws_model::{Pod, ReplicaSet, RetentionPolicy, StatefulSet, Timers};
 use lws_plan::events::Event;
 use serde_json::Value;
 

@@ -6,9 +6,8 @@ use std::sync::Arc;
 
 use lws_api::names::label;
 use lws_api::record::WriteFailure;
-use lws_model::Timers;
 use lws_model::numbers::{count, unsigned};
-use lws_model::{Health, Pod, StatefulSet, Uid};
+use lws_model::{Health, Pod, StatefulSet, Timers, Uid};
 use lws_policies::capacity::Shortage;
 
 use super::rollout::{GroupState, GroupStates, StsState};

@@ -1,9 +1,8 @@
 //! Combines the surge groups of an Ordinal rollout with those that replace evicted groups. Both
 //! kinds take the indexes above `spec.replicas`.
 
-use lws_model::Kind;
-use lws_model::Timers;
 use lws_model::numbers::{count, unsigned};
+use lws_model::{Kind, Timers};
 use lws_policies::disruption::surge_evictions::{Replacements, RolloutRestriction};
 
 use super::rollout::{self, GroupStates, RolloutStep, StsState, stopped};

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use lws_model::Timers;
-use lws_model::{Pod, PodGroupRef, StatefulSet};
+use lws_model::{Pod, PodGroupRef, StatefulSet, Timers};
 use lws_plan::events::Event;
 use lws_policies::disruption::surge_evictions::Replacements;
 use lws_resources::leader_sts::{self, LeaderSts, leader_sts, on_delete_patch};

@@ -5,8 +5,7 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use lws_cache::Cache;
-use lws_model::Timers;
-use lws_model::{Lws, Pod, Uid};
+use lws_model::{Lws, Pod, Timers, Uid};
 
 /// The time at which each group becomes available, by leader, or `None` if the group is unready.
 ///

@@ -7,8 +7,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::names::label;
 use lws_cache::Cache;
-use lws_model::Timers;
-use lws_model::{Lws, ObjectKey, Pod};
+use lws_model::{Lws, ObjectKey, Pod, Timers};
 use lws_plan::events::{Action, Event};
 use lws_status::conditions::{ConditionDetail, PODS_STUCK, REPLACEMENT_BLOCKED};
 

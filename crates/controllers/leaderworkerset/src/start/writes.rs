@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 use lws_api::names::label;
-use lws_model::Timers;
 use lws_model::state::reclaims;
-use lws_model::{Lws, Pod};
+use lws_model::{Lws, Pod, Timers};
 use lws_plan::batch::{BATCH_SIZE, NEXT_BATCH_DELAY};
 use lws_plan::events::{Action, Event};
 use lws_plan::scheduling_gate::{DEFERRED, WAITING, remove_gate};

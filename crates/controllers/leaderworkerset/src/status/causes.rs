@@ -2,8 +2,7 @@
 
 use jiff::SignedDuration;
 use lws_api::names::label;
-use lws_model::Timers;
-use lws_model::{Cause, Lws, Pod};
+use lws_model::{Cause, Lws, Pod, Timers};
 
 use crate::snapshot::LwsSnapshot;
 

@@ -8,8 +8,7 @@ use std::collections::BTreeSet;
 
 use lws_api::capacity::MAX_EVER_AVAILABLE_REVISIONS;
 use lws_api::names::label;
-use lws_model::Pod;
-use lws_model::Timers;
+use lws_model::{Pod, Timers};
 
 use crate::snapshot::LwsSnapshot;
 

@@ -15,11 +15,10 @@ use lws_plan::events::{Action, Event, Reference};
 use lws_plan::ownership::is_final_service;
 use lws_plan::{FailedWrite, Purpose};
 use lws_resources::affinity::leader_topology;
-use lws_status::conditions::CLAIM_MISSING;
 use lws_status::conditions::{
-    ConditionDetail, FAILED_CREATE, PAUSED, PODS_FAILING, PODS_WAITING, QUOTA_EXCEEDED,
-    RECONCILING, REPLICA_FAILURE, ROLLOUT_PAUSED, STALLED, WORKERS_NOT_READY, availability, find,
-    find_true, set_or_remove, waiting_for,
+    CLAIM_MISSING, ConditionDetail, FAILED_CREATE, PAUSED, PODS_FAILING, PODS_WAITING,
+    QUOTA_EXCEEDED, RECONCILING, REPLICA_FAILURE, ROLLOUT_PAUSED, STALLED, WORKERS_NOT_READY,
+    availability, find, find_true, set_or_remove, waiting_for,
 };
 use lws_status::record::Stall;
 use lws_status::state::SetFacts;

@@ -4,11 +4,10 @@
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::names::label;
-use lws_model::Timers;
 use lws_model::numbers::count;
 use lws_model::state::replacements::Cause::Eviction;
 use lws_model::state::replacements::{Replacement, State};
-use lws_model::{Cause, Lws};
+use lws_model::{Cause, Lws, Timers};
 use lws_plan::events::{Action, Event};
 use lws_policies::disruption::surge_evictions::{EvictionGroup, SurgeEvictions};
 use lws_resources::int32;

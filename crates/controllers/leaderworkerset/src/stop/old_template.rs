@@ -6,8 +6,7 @@
 // Test: `stopped_rollout_keeps_the_old_template_through_0_replicas`.
 
 use lws_api::names::label;
-use lws_model::Kind;
-use lws_model::Timers;
+use lws_model::{Kind, Timers};
 
 use super::NewGroups;
 use super::cause::StopCause;

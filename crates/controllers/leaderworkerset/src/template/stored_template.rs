@@ -10,8 +10,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use lws_api::names::label;
 use lws_api::packed::Packed;
-use lws_model::Timers;
-use lws_model::state;
+use lws_model::{Timers, state};
 use lws_plan::Purpose;
 use lws_plan::metadata_patch::MetadataPatch;
 use lws_resources::stored_revisions;
@@ -23,8 +22,7 @@ use super::derived_fields::{
 };
 use super::list_items::{by_key, items, key_of};
 use crate::context::LwsContext;
-use crate::leader_workload::mutated_write;
-use crate::leader_workload::{LeaderWorkload, TemplateHashes, includes};
+use crate::leader_workload::{LeaderWorkload, TemplateHashes, includes, mutated_write};
 
 /// The prefix of the labels and annotations that the controllers add to pod templates.
 const OWN_PREFIX: &str = "leaderworkerset.sigs.k8s.io/";

@@ -16,8 +16,7 @@ use lws_fixtures::{
     CacheExt, NOW, StepExt, assert_requires_current, cached_map, controlled_by, decode,
     default_lws, demo_with, deployment, disaggregated_set, leader, merged, replica_set,
 };
-use lws_model::StatefulSet;
-use lws_model::{Kind, Lws, Pod};
+use lws_model::{Kind, Lws, Pod, StatefulSet};
 use lws_plan::ownership::{has_foreign_workload, is_named_after, is_worker_sts};
 use lws_plan::{Intent, OnError, Reason, Step};
 use lws_policies::claim_retention;

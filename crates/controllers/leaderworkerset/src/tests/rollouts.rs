@@ -7,8 +7,7 @@ use std::sync::Arc;
 
 use lws_api::names::{annotation, label};
 use lws_fixtures::{GroupLetter, NOW, cached_map, default_lws, demo, demo_with, format_groups};
-use lws_model::CompactMap;
-use lws_model::Timers;
+use lws_model::{CompactMap, Timers};
 use lws_plan::Intent;
 use lws_resources::string_map;
 use serde_json::json;

@@ -9,10 +9,9 @@ use lws_fixtures::evictions::{cluster, store, with_surge_eviction};
 use lws_fixtures::{
     Builder, CacheExt, NOW, at, demo, leader, leader_sts, lws, node, secs, step_reasons,
 };
-use lws_model::Lws;
-use lws_model::Timers;
 use lws_model::numbers::unsigned;
 use lws_model::state::replacements::{self, Cause, Replacement, State};
+use lws_model::{Lws, Timers};
 use lws_plan::Reason;
 use lws_policies::capacity::Shortages;
 use lws_policies::disruption::surge_evictions::{

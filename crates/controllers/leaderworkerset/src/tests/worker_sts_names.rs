@@ -3,8 +3,7 @@
 
 use lws_cache::Cache;
 use lws_fixtures::{Builder, CacheExt, NOW, at, demo_with, leader, stateful_set, worker};
-use lws_model::Pod;
-use lws_model::Timers;
+use lws_model::{Pod, Timers};
 use serde_json::json;
 
 use crate::{LwsSnapshot, incomplete_owners, observe};

@@ -8,9 +8,8 @@ use k8s_openapi::api::policy::v1::PodDisruptionBudgetSpec;
 use lws_api::leaderworkerset::DisruptionPolicy;
 use lws_api::names::label;
 use lws_cache::Cache;
-use lws_model::Timers;
 use lws_model::numbers::count;
-use lws_model::{Health, IgnoredContainers, Lws, Pod};
+use lws_model::{Health, IgnoredContainers, Lws, Pod, Timers};
 use lws_resources::group_size;
 
 use crate::disruption::budget_spec::{self, SelectedGroups, SelectedMembers, Selection};

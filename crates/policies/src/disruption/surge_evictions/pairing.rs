@@ -8,10 +8,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use jiff::Timestamp;
 use lws_api::leaderworkerset::GroupIdentity;
-use lws_model::Timers;
-use lws_model::clock;
 use lws_model::numbers::count;
 use lws_model::state::replacements::{Cause, MAX_ENTRIES, Replacement, State};
+use lws_model::{Timers, clock};
 
 use super::{EvictionGroup, SurgeEvictions};
 

@@ -4,9 +4,8 @@
 use std::collections::BTreeMap;
 
 use jiff::SignedDuration;
-use lws_model::Timers;
 use lws_model::state::replacements::{Cause, Milestone, Replacement, State};
-use lws_model::{Group, Lws, Placement};
+use lws_model::{Group, Lws, Placement, Timers};
 
 use super::pairing::Pair;
 use super::queue::{Queue, after, changed_at, settled};

@@ -13,10 +13,9 @@ use std::sync::Arc;
 use jiff::{SignedDuration, Timestamp};
 use lws_api::names::label;
 use lws_cache::Cache;
-use lws_model::Timers;
 use lws_model::numbers::count;
 use lws_model::state::replacements::{Cause, Milestone, Replacement, State};
-use lws_model::{Group, Lws, ObjectKey, Pod};
+use lws_model::{Group, Lws, ObjectKey, Pod, Timers};
 
 use crate::capacity::{
     GroupRequests, Lack, PODS, Pool, SETTLE_TIME, Shortage, Shortages, has_served,

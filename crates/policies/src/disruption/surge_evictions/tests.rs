@@ -10,9 +10,8 @@ use lws_fixtures::{
     Builder, CacheExt, NOW, at, demo, disaggregated_set, key, leader, lws, parse_conditions, secs,
     worker, worker_sts,
 };
-use lws_model::Lws;
 use lws_model::numbers::unsigned;
-use lws_model::{IntOrPercent, Round};
+use lws_model::{IntOrPercent, Lws, Round};
 use lws_status::conditions::STALLED;
 use serde_json::{Value, json};
 

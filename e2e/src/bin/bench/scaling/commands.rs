@@ -1,10 +1,9 @@
 //! Measures the commands of the plugin that read many objects.
 
-use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{fs, thread};
 
 use anyhow::{Context, Result, ensure};
 use lws_testenv::ResourceUsage;

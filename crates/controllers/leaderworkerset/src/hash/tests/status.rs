@@ -5,8 +5,7 @@ use std::sync::Arc;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::names::label;
 use lws_fixtures::{NOW, demo_with, describe_conditions, format_conditions};
-use lws_model::Deployment;
-use lws_model::Timers;
+use lws_model::{Deployment, Timers};
 use serde_json::{Value, json};
 
 use super::*;

@@ -4,9 +4,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_fixtures::{
     NOW, default_lws, describe_conditions, format_conditions, parse_conditions, parse_groups,
 };
-use lws_model::Health;
-use lws_model::Lws;
-use lws_model::Timers;
+use lws_model::{Health, Lws, Timers};
 
 use super::*;
 use crate::status::update::{StatusUpdate, build_status};

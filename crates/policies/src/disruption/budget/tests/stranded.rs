@@ -17,8 +17,7 @@ use lws_cache::Cache;
 use lws_fixtures::{
     Builder, CacheExt, StepExt, at, disaggregated_set, key, leader, lws, worker, worker_sts,
 };
-use lws_model::Timers;
-use lws_model::{Lws, Node, Pdb, Pod};
+use lws_model::{Lws, Node, Pdb, Pod, Timers};
 use serde_json::{Value, json};
 
 use crate::disruption::budget::DisruptionBudgets;
