@@ -252,7 +252,12 @@ fn desired_status(
     // The child of a DisaggregatedSet has no rollout of its own. At 0 replicas, even the rollout of
     // a broken revision is done, and an undo must not return to that revision.
     // Test: `revision_is_not_finished_without_a_ready_group`.
-    let is_finished = summary.is_update_done && summary.ready > 0 && lws.meta.ds_key().is_none();
+    let has_served = update
+        .status
+        .ever_available_revisions
+        .contains(&status_input.revision_key);
+    let is_finished =
+        summary.is_update_done && summary.ready > 0 && has_served && lws.meta.ds_key().is_none();
     update.status.record.finished_revisions = last_two(
         is_finished.then_some(&status_input.revision_key),
         &lws.status.record.finished_revisions,

@@ -55,7 +55,8 @@ fn oldest_unused_revisions_are_pruned() {
 
 #[test]
 fn revision_is_not_finished_without_a_ready_group() {
-    for (groups, replicas) in [("", 0), ("N", 1)] {
+    // After a scale to 0, an old group is still ready for a moment.
+    for (groups, replicas) in [("", 0), ("O", 0), ("N", 1)] {
         let lws = demo_with(json!({"spec": {"replicas": replicas}}));
         let expected = (replicas > 0).then(|| [key_of(&lws)]);
         let snapshot = running(lws, Replicas(replicas).partition(0), groups);
