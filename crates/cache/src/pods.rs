@@ -128,7 +128,8 @@ pub(super) struct Pods {
     /// Groups that wait for their `restartBackoff`, by LeaderWorkerSet.
     pub(super) in_backoff: Index<ObjectKey>,
     /// *Retained* groups, by LeaderWorkerSet. These groups [may not restart
-    /// again](Pod::is_exhausted), and a finalizer keeps at least one of their pods.
+    /// again](Pod::is_exhausted), and a finalizer keeps at least one of their pods. A frozen group
+    /// whose leader has exited is retained too.
     pub(super) retained: Index<ObjectKey>,
     /// Groups with an [unschedulable](Pod::is_unschedulable) pod, by LeaderWorkerSet.
     pub(super) unschedulable: Index<ObjectKey>,
@@ -197,7 +198,9 @@ impl Pods {
             return;
         };
         self.groups_by_lws.edit(edit, &lws_key, &group);
-        if pod.meta.has_finalizer(EXHAUSTED_FINALIZER) {
+        if pod.meta.has_finalizer(EXHAUSTED_FINALIZER)
+            || (pod.is_terminal() && state::is_frozen(&pod.meta))
+        {
             self.retained.edit(edit, &lws_key, &group);
         }
         if pod.is_leader() {

@@ -235,25 +235,26 @@ impl Cache {
     }
 
     /// Enqueues the leaders of a ReplicaSet that was added or adopted, because their owner
-    /// references now lead to the LeaderWorkerSet. Enqueues the LeaderWorkerSet if a ReplicaSet was
-    /// resized.
+    /// references now lead to the LeaderWorkerSet. If a ReplicaSet was resized, enqueues the
+    /// LeaderWorkerSet and its retained groups.
     pub(super) fn trigger_for_replica_set(
         &self,
         deltas: &[Delta<ReplicaSet>],
         triggers: &mut Triggers,
     ) {
-        let mut terminating = BTreeSet::new();
+        let mut changed = BTreeSet::new();
         let mut owners: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
         for delta in deltas {
             if let Some(new) = &delta.new
                 && new.meta.is_terminating()
             {
-                terminating.extend(new.meta.lws_key());
+                changed.extend(new.meta.lws_key());
             }
             if let (Some(old), Some(new)) = (&delta.old, &delta.new)
                 && old.replicas != new.replicas
             {
                 triggers.lws.extend(new.meta.lws_key());
+                changed.extend(new.meta.lws_key());
             }
             if let Some(new) = with_new_controller(delta)
                 && let Some(lws) = new.lws_key()
@@ -261,7 +262,7 @@ impl Cache {
                 owners.entry(lws).or_default().insert(&new.uid);
             }
         }
-        for lws in terminating {
+        for lws in changed {
             triggers.add_groups(self.pods.retained.get(&lws));
         }
         for (lws, uids) in owners {
@@ -482,7 +483,6 @@ struct LeaderView<'a> {
     revision: &'a str,
     size: &'a str,
     exhausted: &'a str,
-    frozen: bool,
     failed: bool,
     recreation_delayed: bool,
     eviction_requested_at: Option<Timestamp>,
@@ -505,7 +505,6 @@ fn leader_view(pod: &Pod) -> Option<LeaderView<'_>> {
         revision: pod.meta.label(label::REVISION),
         size: state::raw_group_size(&pod.meta).unwrap_or_default(),
         exhausted: state::raw_exhausted(&pod.meta).unwrap_or_default(),
-        frozen: state::is_frozen(&pod.meta),
         failed: pod.has_failed_group(),
         recreation_delayed: state::UnreadyRecord::read(&pod.meta).is_some_and(|it| it.is_delayed),
         eviction_requested_at: state::eviction_requested_at(&pod.meta),

@@ -48,13 +48,13 @@ pub async fn run(connection: &Connection, arguments: &Arguments, freeze: bool) -
 fn select_leader<'a>(leaders: &'a [Pod], group: &str, freeze: bool) -> Result<&'a Pod> {
     let found = Vec::from_iter(leaders.iter().filter(|it| objects::is_in_group(it, group)));
     let leader = match found.as_slice() {
-        [] => bail!("group {group} not found"),
+        [] => bail!("group {group} not found; `kubectl lws status` lists the groups"),
         [leader] => *leader,
         _ => bail!(members::ambiguous(group, &found)),
     };
     ensure!(
         !freeze || leader.metadata.deletion_timestamp.is_none(),
-        "group {group} cannot be frozen, because its pods have already been deleted"
+        "group {group} cannot be frozen, because it is exhausted or its pods are terminating"
     );
     Ok(leader)
 }
@@ -84,7 +84,7 @@ mod tests {
         for (group, freeze, expected) in [
             ("decode-0", true, Ok("decode-0")),
             ("0", true, Err("instead: prefill-0, decode-0")),
-            ("1", true, Err("already been deleted")),
+            ("1", true, Err("cannot be frozen")),
             ("1", false, Ok("decode-1")),
             ("7", false, Err("group 7 not found")),
         ] {

@@ -86,6 +86,7 @@ pub async fn annotate(
     .context("cannot annotate the leader pod")?;
     let [index, set] =
         [label::GROUP_INDEX, label::NAME].map(|it| objects::label_value(&leader.metadata, it));
+    let index = output::shortened(index);
     output::print_line(&format!("group {index} of {set} is {state}"))?;
     Ok(())
 }

@@ -81,6 +81,8 @@ pub enum Removal<'a> {
     /// StatefulSet deletes no pods while it fails to create one. Decided in
     /// `leader_workload::create_retry`.
     ScaledDown(&'a StatefulSet),
+    /// A frozen leader with Hash identity has exited, and its ReplicaSet has been scaled down.
+    ExitedSurplus,
     /// The leader still has its scheduling gate, but uses ResourceQuota that is needed by groups
     /// that start before it. Decided in `leaderworkerset::start`.
     QuotaNeeded,
@@ -317,6 +319,13 @@ impl Removal<'_> {
                 counted_as: None,
                 failure: None,
             },
+            Self::ExitedSurplus => Rule {
+                guards: vec![],
+                deletion: Deletion::WithWorkers,
+                reason: Reason::Removal("group_scaled_down"),
+                counted_as: None,
+                failure: None,
+            },
             // Nothing needs verifying first. The deletion requires an unchanged leader, which still
             // has its scheduling gate, so no work is lost.
             Self::QuotaNeeded => Rule {
@@ -394,6 +403,7 @@ impl Removal<'_> {
         match self {
             Self::BlocksRollout(_)
             | Self::ScaledDown(_)
+            | Self::ExitedSurplus
             | Self::QuotaNeeded
             | Self::Unreachable(..)
             | Self::WorkerStsHeldByFinalizer => Purpose::Requested,
@@ -515,7 +525,7 @@ impl Removal<'_> {
                 let note = format!("Force-deleted pod {name} on {state} node {}", pod.node);
                 warning("PodForceDeleted", note)
             }
-            Self::ScaledDown(_) => {
+            Self::ScaledDown(_) | Self::ExitedSurplus => {
                 let note = format!("Deleted leader pod {name}, because its group was scaled down");
                 normal("GroupsProgressing", note)
             }

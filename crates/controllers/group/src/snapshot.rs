@@ -48,7 +48,7 @@ pub struct GroupSnapshot {
     /// The ReplicaSet that controls the leader.
     pub replica_set: Option<Arc<ReplicaSet>>,
     /// All leaders of the LeaderWorkerSet. Filled only if this group has `groupIdentity: Hash` and
-    /// is [exhausted](Pod::is_exhausted) (may not restart again).
+    /// is [exhausted](Pod::is_exhausted) (may not restart again), or its leader has exited.
     pub leaders: Vec<Arc<Pod>>,
     /// The ControllerRevision that the leader's revision label names.
     pub revision: Option<Arc<Revision>>,
@@ -174,9 +174,9 @@ fn observe_leader(leader: &Arc<Pod>, cache: &Cache, snapshot: &mut GroupSnapshot
     if let Some(lws_key) = leader.meta.lws_key() {
         let index = leader.meta.label(label::GROUP_INDEX);
         snapshot.pods_with_index = cache.pods_with_index(&lws_key, index).cloned().collect();
-        // The other leaders are needed only with Hash identity, to decide whether an exhausted
-        // group (one that may not restart again) can be removed.
-        if leader.is_exhausted() && leader.is_hash() {
+        // The other leaders are needed only with Hash identity, to decide whether a group that
+        // its ReplicaSet no longer counts can be removed.
+        if (leader.is_exhausted() || leader.is_terminal()) && leader.is_hash() {
             snapshot.leaders = cache.leaders_of(&lws_key).cloned().collect();
         }
     }

@@ -12,6 +12,7 @@ use lws_model::{
 };
 use lws_plan::events::Action;
 use lws_plan::{PlanError, Reason, RecordedFailure};
+use lws_policies::hash_leaders::LeaderCounts;
 use lws_policies::removal::{
     Purpose, ReclaimPurpose, Removal, UnscheduledPart, check, may_take_capacity,
 };
@@ -202,9 +203,23 @@ pub(super) fn assess<'a>(snapshot: &'a GroupSnapshot, timers: &Timers) -> Assess
     }
 }
 
-/// Keeps a frozen group that would otherwise be recreated, and reports that.
-// Test: `frozen_group_is_kept_and_its_failure_counts_once_it_is_unfrozen`.
+/// Keeps a frozen group that would otherwise be recreated, and reports that. A ReplicaSet never
+/// deletes an exited leader, so lws does if a rollout or a scale-down has taken its replica.
+// Tests: `frozen_group_is_kept_and_its_failure_counts_once_it_is_unfrozen`,
+// `exited_hash_leader_is_removed_with_its_replica_although_it_is_frozen`.
 fn assess_frozen<'a>(group: GroupContext<'a>, timers: &Timers) -> GroupVerdict<'a> {
+    if let Some(replica_set) = &group.snapshot.replica_set
+        && group.has_exited_hash_leader()
+    {
+        let leaders = group.snapshot.leaders.iter();
+        let others = leaders
+            .filter(|it| it.meta.is_controlled_by(&replica_set.meta.uid) && !it.is_terminal());
+        if i32::try_from(LeaderCounts::from_leaders(others).occupied())
+            .is_ok_and(|it| it >= replica_set.replicas)
+        {
+            return GroupVerdict::Recreate(group, Removal::ExitedSurplus);
+        }
+    }
     let group = match group.at_revision() {
         Ok(group) => group,
         Err(error) => return GroupVerdict::Invalid(vec![error]),

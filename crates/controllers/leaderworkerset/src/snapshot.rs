@@ -17,7 +17,7 @@ use lws_cache::Cache;
 use lws_gangs::GangSnapshot;
 use lws_model::{
     CompactMap, Deployment, GroupView, Kind, Lws, ObjectKey, Pod, ReplicaSet, Revision, Service,
-    StatefulSet, Uid, VolumeClaim, state,
+    StatefulSet, Uid, VolumeClaim,
 };
 use lws_plan::FailedWrite;
 use lws_plan::denial::{ApiDenial, lasting_reason, without_usage};
@@ -196,13 +196,12 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<LwsSnapshot> {
     // Leave out the workers of a leader that does not belong to this LWS. They would look like a
     // terminating group, and block a replacement forever.
     // Test: `groups_of_a_duplicate_block_no_leader`.
-    // A frozen leader that has exited would do the same.
-    // Test: `replacement_of_a_frozen_leader_that_has_exited_starts`.
-    let counts = |leader: &Arc<Pod>| {
-        cache.is_member(&lws, leader) && !(leader.is_terminal() && state::is_frozen(&leader.meta))
+    let is_listed = |pod: &&Arc<Pod>| {
+        cache.is_member(&lws, pod)
+            && cache
+                .leader_of(pod)
+                .is_none_or(|leader| cache.is_member(&lws, leader))
     };
-    let is_listed =
-        |pod: &&Arc<Pod>| cache.is_member(&lws, pod) && cache.leader_of(pod).is_none_or(counts);
     let needs_pods = gated.iter().any(|leader| leader.is_hash())
         || (lws.spec.group_identity() == GroupIdentity::Hash
             && leaderless(&leaders, cache.pods_of(key)).any(|pod| is_listed(&pod)));

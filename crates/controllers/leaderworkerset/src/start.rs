@@ -62,7 +62,7 @@ pub(crate) enum WaitReason {
     /// it would replace a group that [exceeded its restart limit](Pod::is_exhausted).
     // Test: `foreign_and_surplus_leaders_keep_their_gates`.
     Surplus,
-    /// The previous leader has failed, and `restartBackoff` delays the next attempt.
+    /// The previous leader has failed, and is frozen, or `restartBackoff` delays the next attempt.
     // Test: `leader_waits_for_the_backoff_of_a_rejected_one`.
     RestartBackoff,
     /// lws deleted the previous group to free its nodes or quota for other groups. This replacement
@@ -220,9 +220,9 @@ impl fmt::Display for WaitReason {
             Self::Surplus => f.write_str(
                 "because its revision needs no further group, or an exhausted group has its place",
             ),
-            Self::RestartBackoff => {
-                f.write_str("for restartBackoff, because the previous leader has failed")
-            }
+            Self::RestartBackoff => f.write_str(
+                "for restartBackoff or for unfreezing, because the previous leader has failed",
+            ),
             Self::Reclaimed => f.write_str("until other groups use the reclaimed capacity"),
             Self::ExtraGroup(State::WaitingForTurn) => {
                 f.write_str("until more urgent groups have their nodes")

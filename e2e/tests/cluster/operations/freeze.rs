@@ -101,3 +101,44 @@ async fn added_group_serves_in_place_of_a_frozen_one_and_a_rollout_replaces_both
     };
     on_shared_cluster(async |ctx| ctx.for_every_case(2, ["Ordinal", "Hash"], scenario).await).await
 }
+
+#[tokio::test]
+async fn exited_hash_leader_stays_until_it_is_unfrozen_or_rolled_out() -> Result<()> {
+    let scenario = async |ctx: &TestContext, is_rollout: bool| {
+        let lws = LwsBuilder::new("demo", 1, 2).group(json!({"maxGroupRestarts": 3}));
+        ctx.create_and_wait(lws.identity("Hash")).await?;
+        let leaders = Vec::from_iter(
+            ctx.state()
+                .all(Kind::Pod)
+                .filter(|it| it.is_leader())
+                .cloned(),
+        );
+        let frozen = &leaders[0];
+        assert!(
+            ctx.plugin(&["freeze", "demo", frozen.name()])
+                .await?
+                .success
+        );
+        ctx.fail_pod(frozen.name()).await?;
+        ctx.wait_for_event("Normal", "GroupFrozen", frozen.name())
+            .await?;
+        assert!(has_pod(&ctx.state(), frozen));
+
+        let command = if is_rollout {
+            ["rollout", "restart", "demo"]
+        } else {
+            ["unfreeze", "demo", frozen.name()]
+        };
+        assert!(ctx.plugin(&command).await?.success);
+        ctx.wait_for("another group serves", |state| {
+            !has_pod(state, frozen) && state.serving_groups().len() == 1
+        })
+        .await?;
+        ctx.wait_for_available("demo").await?;
+        let status = ctx.plugin(&["status", "demo"]).await?;
+        let restarts = if is_rollout { "0, 3 left" } else { "1, 2 left" };
+        assert!(status.mentions(restarts), "{status:?}");
+        Ok(())
+    };
+    on_shared_cluster(async |ctx| ctx.for_every_case(2, [false, true], scenario).await).await
+}

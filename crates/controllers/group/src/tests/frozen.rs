@@ -4,11 +4,12 @@
 //! `x-0` with workers `x-0-1` and `x-0-2`.
 
 use lws_api::names::annotation;
+use lws_fixtures::{CacheExt, key, replica_set};
 use lws_model::Kind;
 use serde_json::{Value, json};
 
 use super::fixture::Fixture;
-use super::hash::{LEADER, serving};
+use super::hash::{LEADER, add_leader, serving};
 use super::node_loss::{one_pod_per_node, set_node};
 use super::shared_cause::overdue;
 
@@ -107,10 +108,40 @@ fn frozen_group_is_kept_and_its_failure_counts_once_it_is_unfrozen() {
 fn frozen_hash_leader_stays_after_it_has_exited() {
     for policy in ["None", "RecreateGroupOnPodRestart"] {
         let mut fixture = serving(json!({"leaderWorkerTemplate": {"restartPolicy": policy}}));
-        fixture.reconcile(LEADER);
+        let owner = replica_set("x", "x-rs").uid("rs").replicas(1).version(2);
+        fixture.cache.put(owner.controller_uid("deployment"));
         assert_kept_until_unfrozen(policy, &mut fixture, LEADER, |it| {
             it.set_phase(LEADER, "Failed")
         });
+    }
+}
+
+#[test]
+fn exited_hash_leader_is_removed_with_its_replica_although_it_is_frozen() {
+    for (replicas, has_other, is_removed) in [
+        (1, false, false),
+        (0, false, true),
+        (2, true, false),
+        (1, true, true),
+    ] {
+        let mut fixture = serving(json!({}));
+        fixture.annotate(LEADER, annotation::FREEZE, "true");
+        fixture.set_phase(LEADER, "Failed");
+        if has_other {
+            add_leader(&mut fixture, "x-rs-bbbbb", "other", 3);
+        }
+        let resized = replica_set("x", "x-rs")
+            .uid("rs")
+            .controller_uid("deployment");
+        fixture.cache.put(resized.clone().replicas(3).version(2));
+        let triggers = fixture.cache.put(resized.replicas(replicas).version(3));
+        assert!(triggers.groups.contains(&key(LEADER)));
+        fixture.reconcile(LEADER);
+        assert_eq!(
+            fixture.is_terminating(Kind::Pod, LEADER),
+            is_removed,
+            "{replicas} {has_other}"
+        );
     }
 }
 

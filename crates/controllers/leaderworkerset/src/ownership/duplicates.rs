@@ -322,32 +322,6 @@ mod tests {
     }
 
     #[test]
-    fn replacement_of_a_frozen_leader_that_has_exited_starts() {
-        use lws_api::names::annotation;
-
-        for (freeze, awaited_pods) in [("true", 0), ("false", 2)] {
-            let mut cache = duplicated();
-            cache.put(
-                worker("demo", GROUP, 1)
-                    .size(2)
-                    .annotation(annotation::LEADER_NAME, LEADER),
-            );
-            let exited = hash_leader()
-                .unready()
-                .status(serde_json::json!({"phase": "Failed"}));
-            cache.put(exited.annotation(annotation::FREEZE, freeze));
-            let next = hash_leader()
-                .name("demo-rs-next")
-                .uid("next")
-                .hostname("demo-next");
-            cache.put(next.label(label::GROUP_INDEX, "next").unready().gated());
-            let mut pods = observed(&cache).pods;
-            pods.retain(|pod| pod.meta.label(label::GROUP_INDEX) == GROUP);
-            assert_eq!(pods.len(), awaited_pods, "{freeze}");
-        }
-    }
-
-    #[test]
     fn groups_of_a_duplicate_block_no_leader() {
         let mut cache = duplicated();
         cache.put(hash_leader().unready().gated());
