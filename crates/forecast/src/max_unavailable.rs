@@ -58,7 +58,8 @@ pub fn raise_max_unavailable(kind: Kind, set: &Value, now: Timestamp) -> Option<
     Some(json_patch::diff(set, &with_changes(kind, set, changes)))
 }
 
-fn messages(set: &Value) -> impl Iterator<Item = &str> {
+/// Lists the messages of the conditions of `set`.
+pub(crate) fn messages(set: &Value) -> impl Iterator<Item = &str> {
     let conditions = list_at(set, "/status/conditions").iter();
     conditions.map(|condition| str_at(condition, "/message"))
 }

@@ -29,6 +29,8 @@ pub enum Note {
     GroupsDoNotFit,
     /// A rollout is in progress. Unless it is stopped, a drain gets its surge group afterwards.
     RolloutInProgress,
+    /// A pause, a `partition` or a canary holds a rollout.
+    RolloutHeld,
     /// An eviction waits for its replacement, or an evicted group is starting again.
     SurgeEvictionInProgress,
     /// Only this many of the desired groups are ready. The other groups do not count as serving.
@@ -90,7 +92,9 @@ pub(crate) fn list(
     if !set.subject.is_applied && !capacities.of_missing_groups.fits(true) {
         notes.push(Note::GroupsDoNotFit);
     }
-    if set.rollout() != RolloutState::Idle {
+    if set.rollout() == RolloutState::Held {
+        notes.push(Note::RolloutHeld);
+    } else if set.rollout() != RolloutState::Idle {
         notes.push(Note::RolloutInProgress);
     } else if set.is_replacing_group() {
         notes.push(Note::SurgeEvictionInProgress);

@@ -266,6 +266,11 @@ pub(crate) fn others(
         _ => {}
     }
     match outcomes.rollout.given(true) {
+        // Stopping an old group would not make room for a new one.
+        // Test: `rollout_in_place_is_not_advised_for_larger_groups`.
+        PredictedOutcome::WaitsForCapacity if set.has_larger_groups() => {
+            remedies.push(Remedy::AddCapacity);
+        }
         PredictedOutcome::WaitsForCapacity => {
             let change = PolicyChange::RollInPlace;
             let can_annotate = set.overrides.is_some() && change.suits_all_roles(set);

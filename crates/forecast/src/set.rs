@@ -19,12 +19,15 @@ use lws_disaggregatedset::targets::{self, ScalingUnit};
 use lws_model::json::{list_at, raw};
 use lws_model::numbers::{count, unsigned};
 use lws_model::{Ds, Kind, Lws, Service};
+use lws_policies::capacity::GroupRequests;
+use lws_status::message::LARGER_GROUP_REMEDY;
 use serde::Serialize;
 use serde_json::Value;
 
 pub(crate) use self::group::Group;
 use self::group::groups;
 pub(crate) use self::unit::{STARTUP_SECONDS, Unit};
+use crate::max_unavailable::messages;
 use crate::object::{annotation_of, label_of, name_of};
 
 /// A set with more groups than this gets no forecast, because the estimate would take too long.
@@ -289,6 +292,20 @@ impl<'a> Set<'a> {
             ..self.subject
         };
         Self::read(subject, self.pods, self.services, self.controller).ok()
+    }
+
+    /// Returns whether the rollout's new groups request more than the old ones. For a rollout that
+    /// has begun, the controller reports that.
+    pub fn has_larger_groups(&self) -> bool {
+        let requests = |unit: &Unit<'_>| GroupRequests::of(&unit.spec);
+        let has_grown = |old: &Unit<'_>| {
+            let mut same = self.units.iter().filter(|it| it.name == old.name);
+            same.any(|new| requests(new).exceeds(&requests(old)))
+        };
+        messages(self.subject.object).any(|it| it.contains(LARGER_GROUP_REMEDY))
+            || self
+                .previous()
+                .is_some_and(|it| it.units.iter().any(has_grown))
     }
 
     /// Returns the desired groups of all roles and slices.

@@ -300,7 +300,12 @@ fn drain_gets_a_surge_group_unless_a_rollout_is_active() {
         let fixture = Fixture::lws(WAIT).with_nodes(free, "");
         let found = fixture.patched(&conditions).patched(patch).forecast();
         assert_eq!(found.outcomes.drain, expected, "{conditions} {patch}");
-        assert_eq!(found.notes, [Note::RolloutInProgress]);
+        let note = if patch.contains("held") {
+            Note::RolloutHeld
+        } else {
+            Note::RolloutInProgress
+        };
+        assert_eq!(found.notes, [note]);
     }
 }
 

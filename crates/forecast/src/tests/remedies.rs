@@ -157,6 +157,25 @@ fn each_remedy_improves_an_outcome_and_worsens_none() {
 }
 
 #[test]
+fn rollout_in_place_is_not_advised_for_larger_groups() {
+    for (message, expected) in [
+        ("Add capacity", true),
+        (lws_status::message::LARGER_GROUP_REMEDY, false),
+    ] {
+        let condition = json!({"type": "Progressing", "status": "True", "reason": "r", "message": message, "lastTransitionTime": "2026-01-01T00:00:00Z"});
+        let fixture = Fixture::lws(SURGE).with_nodes(0, "");
+        let found = fixture
+            .patched(&format!("status: {{conditions: [{condition}]}}"))
+            .forecast();
+        let is_advised = found
+            .remedies
+            .iter()
+            .any(|it| matches!(it, Remedy::RollInPlace { .. }));
+        assert_eq!(is_advised, expected, "{message}");
+    }
+}
+
+#[test]
 fn ordinal_set_under_karpenter_is_advised_no_wait() {
     for (identity, is_managed, expected) in [
         ("Ordinal", false, true),

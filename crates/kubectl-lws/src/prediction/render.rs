@@ -274,6 +274,7 @@ fn note(note: Note, forecast: &Forecast) -> String {
             "The groups of the manifest do not all fit. The outcomes assume that they serve.".into()
         }
         Note::RolloutInProgress => "A rollout is in progress.".into(),
+        Note::RolloutHeld => "A pause, a partition or a canary holds a rollout.".into(),
         Note::SurgeEvictionInProgress => "lws is still replacing an evicted group.".into(),
         Note::UnreadyGroups { ready } => {
             format!("Only {ready} of {} groups are ready.", forecast.groups)

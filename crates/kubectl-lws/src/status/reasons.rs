@@ -26,8 +26,8 @@ use lws_policies::faulty_nodes::explain_avoided_nodes;
 use lws_resources::service::explain_unusable;
 use lws_resources::worker_sts::worker_sts_name;
 use lws_status::conditions::{
-    NODE_LOST, PODS_STUCK, PROGRESSING, RECREATION_DELAYED, REPLICA_FAILURE, STALLED,
-    UNSCHEDULABLE, find, find_true,
+    NODE_LOST, PODS_STUCK, PROGRESSING, QUOTA_EXCEEDED, RECREATION_DELAYED, REPLICA_FAILURE,
+    STALLED, UNSCHEDULABLE, UPDATE_IN_PROGRESS, find, find_true,
 };
 use lws_status::progress::DEADLINE_EXCEEDED;
 use lws_status::template_check::TEMPLATE_REJECTED;
@@ -96,6 +96,12 @@ pub fn lws(snapshot: &Snapshot) -> Vec<Reason> {
     // the missing workload or pod is explained.
     if let Some(condition) = find_true(snapshot.conditions(), REPLICA_FAILURE)
         && condition.reason == "FailedUpdate"
+    {
+        reasons.push(Reason::of_condition(condition));
+    }
+    // A rollout's surge group is not missing from `spec.replicas`, so only this condition shows it.
+    if let Some(condition) = find_true(snapshot.conditions(), QUOTA_EXCEEDED)
+        && find_true(snapshot.conditions(), UPDATE_IN_PROGRESS).is_some()
     {
         reasons.push(Reason::of_condition(condition));
     }

@@ -305,9 +305,10 @@ fn running_revisions(snapshot: &Snapshot) -> Vec<RunningRevision> {
     }
     images.remove("");
     let age_seconds = |revision: &str| {
-        let mut stored = snapshot.revisions.iter();
-        let stored = stored.find(|it| label_value(&it.metadata, label::REVISION) == revision)?;
-        let created = stored.creation_timestamp()?;
+        // The StatefulSets have later ControllerRevisions with the same label.
+        let stored = snapshot.revisions.iter();
+        let stored = stored.filter(|it| label_value(&it.metadata, label::REVISION) == revision);
+        let created = stored.filter_map(ResourceExt::creation_timestamp).min()?;
         Some(snapshot.now.duration_since(created.0).as_secs())
     };
     let revisions = images.into_iter().map(|(key, images)| RunningRevision {

@@ -161,17 +161,15 @@ fn reason(
     let mut events = events_for(events, &object.metadata);
     events.retain(|event| !REPEATED.contains(&event.reason.as_deref().unwrap_or_default()));
     // An event can outlive its cause, so use only the latest one, and only while the set is not
-    // available.
+    // available. A held rollout waits for nothing.
+    let is_held = object.status.as_ref().is_some_and(|it| it.record.held);
     if find_true(conditions, "Available").is_none()
         && let Some(event) = events.pop()
-        && explains_delay(event)
+        && (event.type_.as_deref() == Some("Warning")
+            || (event.reason.as_deref() == Some(DRAIN_BLOCKED) && !is_held))
         && let Some(message) = &event.message
     {
         return Some(message.clone());
     }
     ignored_disruption_policy(conditions)
-}
-
-fn explains_delay(event: &Event) -> bool {
-    event.type_.as_deref() == Some("Warning") || event.reason.as_deref() == Some(DRAIN_BLOCKED)
 }

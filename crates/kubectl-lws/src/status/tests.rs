@@ -588,6 +588,25 @@ fn shows_a_frozen_group_whether_or_not_it_is_ready() {
 }
 
 #[test]
+fn revision_keeps_its_age_when_a_group_is_recreated() {
+    let mut snapshot = healthy();
+    let before = report(&snapshot).revisions;
+    let mut of_workers = snapshot.revisions[0].clone();
+    of_workers.metadata.creation_timestamp = from_json(json!("1970-01-01T00:00:50Z"));
+    snapshot.revisions.insert(0, of_workers);
+    assert_eq!(report(&snapshot).revisions, before);
+}
+
+#[test]
+fn shows_the_quota_that_blocks_a_rollout() {
+    let condition = |kind| json!({"type": kind, "status": "True", "reason": "r", "message": kind, "lastTransitionTime": "1970-01-01T00:00:00Z"});
+    let mut snapshot = healthy();
+    snapshot.lws.status =
+        from_json(json!({"conditions": (["QuotaExceeded", "UpdateInProgress"].map(condition))}));
+    assert_reason(&snapshot, "QuotaExceeded");
+}
+
+#[test]
 fn shows_old_revisions_and_missing_groups() {
     let mut snapshot = healthy();
     snapshot.stateful_sets[0].spec.replicas = Some(2);
