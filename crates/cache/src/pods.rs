@@ -110,6 +110,7 @@ fn has_same_index_keys(old: &Pod, new: &Pod) -> bool {
         && old.node == new.node
         && old.is_unschedulable() == new.is_unschedulable()
         && old.is_blocked() == new.is_blocked()
+        && old.is_terminal() == new.is_terminal()
 }
 
 /// All pods and their indexes.
