@@ -131,7 +131,8 @@ fn prunes_the_oldest_unused_revisions() {
 fn keeps_the_revision_that_an_undo_returns_to() {
     let mut ds = with_available(version(3), "True", 0);
     ds.spec.revision_history_limit = Some(1);
-    ds.status.record.finished_revisions = [3, 1].map(|it| hash(&version(it).spec.roles)).into();
+    let name = |size| TargetRevision::resolve(&version(size), &Default::default()).revision;
+    ds.status.record.finished_revisions = [3, 1].map(name).into();
     let observed = recorded(ds, children(&version(3)), &[1, 2, 3].map(version));
     assert_eq!(format_steps(&writes(&observed)), [write("delete", 2)]);
 }
