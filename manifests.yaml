@@ -20669,6 +20669,9 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
     resourceRules:
     - apiGroups:
       - ""
@@ -20683,6 +20686,7 @@ spec:
       - pods/*
       - services
       - services/*
+      scope: '*'
     - apiGroups:
       - apps
       apiVersions:
@@ -20699,6 +20703,7 @@ spec:
       - replicasets/*
       - statefulsets
       - statefulsets/*
+      scope: '*'
     - apiGroups:
       - leaderworkerset.x-k8s.io
       - disaggregatedset.x-k8s.io
@@ -20717,6 +20722,7 @@ spec:
       - disaggregatedsets/*
       - leaderworkersets
       - leaderworkersets/*
+      scope: '*'
     - apiGroups:
       - scheduling.k8s.io
       - scheduling.volcano.sh
@@ -20730,6 +20736,7 @@ spec:
       - podgroups/*
       - workloads
       - workloads/*
+      scope: '*'
   validations:
   - expression: variables.isCopyOfTemplate || variables.labels[0] == variables.labels[1]
       || variables.mayManageMetadata

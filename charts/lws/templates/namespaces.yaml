@@ -10,7 +10,11 @@ metadata:
 spec:
   # An error in the evaluation must not block unrelated pods.
   failurePolicy: Ignore
+  # The API server replaces this field as a whole. Its defaults are written out, because a
+  # server-side apply would otherwise conflict with an earlier client-side apply.
   matchConstraints:
+    matchPolicy: Equivalent
+    objectSelector: {}
     namespaceSelector:
       matchExpressions:
       - key: kubernetes.io/metadata.name

@@ -8,19 +8,27 @@ metadata:
 spec:
   failurePolicy: Fail
   # There is no selector, because a request can add or remove the labels that it would select by.
+  # The API server replaces this field as a whole. Its defaults are written out, because a
+  # server-side apply would otherwise conflict with an earlier client-side apply.
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
     resourceRules:
     - apiGroups: [""]
       apiVersions: ["*"]
       operations: [CREATE, UPDATE]
+      scope: "*"
       resources: [bindings, pods, pods/*, services, services/*]
     - apiGroups: [apps]
       apiVersions: ["*"]
       operations: [CREATE, UPDATE]
+      scope: "*"
       resources: [controllerrevisions, controllerrevisions/*, deployments, deployments/*, replicasets, replicasets/*, statefulsets, statefulsets/*]
     - apiGroups: [leaderworkerset.x-k8s.io, disaggregatedset.x-k8s.io, resource.nvidia.com]
       apiVersions: ["*"]
       operations: [CREATE, UPDATE]
+      scope: "*"
       resources:
       - computedomains
       - computedomains/*
@@ -33,6 +41,7 @@ spec:
     - apiGroups: [scheduling.k8s.io, scheduling.volcano.sh]
       apiVersions: ["*"]
       operations: [CREATE, UPDATE]
+      scope: "*"
       resources: [podgroups, podgroups/*, workloads, workloads/*]
   variables:
   # The users that copy protected metadata from one object to another.
